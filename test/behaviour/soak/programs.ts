@@ -1,4 +1,7 @@
-// The two programs that a node of the soak can run, with a client for each of their frontends.
+// The two programs that a node of the soak can run: the service, and an application that embeds the library.
+//
+// A frontend is one way to call a node, such as HTTP, gRPC or a middleware. All frontends share one interface, so the
+// traffic can choose among them at random.
 
 import assert from "node:assert/strict";
 import { Agent } from "node:http";
@@ -14,13 +17,14 @@ export const TOKEN = "a-token-for-the-callers-of-the-soak";
 export interface Program {
   /** The arguments of Node. */
   readonly command: readonly string[];
-  /** The first frontend has `usage`. */
+  /** Opens the frontends of a running node. The first of them supports `usage`. */
   connect(
     process: TidegateProcess,
     respPort: number,
   ): { readonly frontends: readonly Frontend[]; closeFrontends(): Promise<void> };
 }
 
+/** The service, called over its protocols and through tidegate-client. */
 export const SERVICE: Program = {
   command: [TIDEGATE_COMMAND],
   connect({ httpPort, grpcPort, adminPort }, respPort) {
@@ -49,6 +53,9 @@ export const SERVICE: Program = {
   },
 };
 
+const LIMITER_METHODS = ["check", "peek", "usage", "reserve", "settle", "extend", "refund"];
+
+/** The program in application.ts, which exposes its limiter and one limited route over HTTP. */
 export const APPLICATION: Program = {
   command: [
     "--conditions=@tidegate/source",
@@ -60,21 +67,26 @@ export const APPLICATION: Program = {
     const post = async (path: string, body: object) => {
       const { status, json, text } = await http("POST", path, body, { agent });
       assert.equal(status, 200, text);
+      // The type of the result depends on the method, so `never` stands in for all of them.
       return json as never;
     };
 
     // Each method of the limiter becomes a POST with its arguments; see application.ts.
-    const methods = ["check", "peek", "usage", "reserve", "settle", "extend", "refund"].map(
-      (method) => [method, (...given: unknown[]) => post(`/limiter/${method}`, given)],
-    );
+    const methods = LIMITER_METHODS.map((method) => [
+      method,
+      (...args: unknown[]) => post(`/limiter/${method}`, args),
+    ]);
+    const library: Frontend = { name: "library", ...Object.fromEntries(methods) };
+
     const middleware: Frontend = {
       name: "middleware",
+      // A middleware checks a single request, and has no request id.
       can: (requests, id) => requests.length === 1 && id === undefined,
       check: (request) => post("/limited", request),
     };
 
     return {
-      frontends: [{ name: "library", ...Object.fromEntries(methods) }, middleware],
+      frontends: [library, middleware],
       closeFrontends: async () => agent.destroy(),
     };
   },

@@ -1,4 +1,7 @@
-// The soak: three services or applications under traffic, while random events hit them.
+// The soak: three nodes run under steady traffic, while random events hit them, such as a restart or a failover.
+//
+// After each event, the auditor compares the callers' own counts with those of the nodes. The soak then samples gauges
+// such as memory and connections, in which its caller can look for leaks.
 
 import assert from "node:assert/strict";
 import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
@@ -12,12 +15,13 @@ import { startFailingPostgres } from "./postgres-events.ts";
 import { APPLICATION, SERVICE, TOKEN } from "./programs.ts";
 import { startFailingRedis } from "./redis-events.ts";
 
-/** This node runs from the start to the end, because a restart would hide a leak. */
-const ELDER = 2;
+/** The position of the node that is measured. Only those before it are restarted, as a restart would hide a leak. */
+const MEASURED_NODE = 2;
 
-/** Of each node, after a failure. Enough for the stack of a crash. */
+/** A failure shows this many lines of each node's log, which is enough for the stack of a crash. */
 const LOG_LINES = 25;
 
+/** What the nodes run, and the store that they share. Without a store, they gossip. */
 export const SETUPS = {
   redis: { program: SERVICE, startStore: startFailingRedis },
   gossip: { program: SERVICE, startStore: undefined },
@@ -60,27 +64,24 @@ export async function soak({ setup, durationMs, seed, progress }: SoakOptions) {
       ...store?.events,
     };
 
-    const endMs = monotonicMs() + durationMs;
-    const all = Object.entries<SoakEvent>(events);
-    const due = [...all];
-    while (due.length > 0 || monotonicMs() < endMs) {
-      // First each kind of event once, in a random order, and then any.
-      const [nextDue] = due.splice(random.below(due.length), 1);
-      const [name, event] = nextDue ?? random.pick(all);
+    const readSample = async (): Promise<Sample> => ({
+      ...(program === SERVICE
+        ? { service: await readService(nodes) }
+        : { application: await readProcess(nodes.at(MEASURED_NODE).process) }),
+      ...(dashboard && { dashboard: await readProcess(dashboard) }),
+      ...(store && { store: await store.readGauges() }),
+    });
+
+    for (const [name, event] of drawEvents(Object.entries<SoakEvent>(events), durationMs, random)) {
       await auditor.run(event).catch((error) => {
         const message = `${setup}, after "${name}": ${error.message}\n${readLastLogs(nodes)}`;
         throw new Error(message, { cause: error });
       });
 
       happened[name] = (happened[name] ?? 0) + 1;
-      samples.push({
-        ...(program === SERVICE
-          ? { service: await readService(nodes) }
-          : { application: await readProcess(nodes.at(ELDER).process) }),
-        ...(dashboard && { dashboard: await readProcess(dashboard) }),
-        ...(store && { store: await store.readGauges() }),
-      });
-      progress?.(name, samples.at(-1)!);
+      const sample = await readSample();
+      samples.push(sample);
+      progress?.(name, sample);
     }
   } finally {
     await auditor?.traffic.stop();
@@ -88,18 +89,30 @@ export async function soak({ setup, durationMs, seed, progress }: SoakOptions) {
     await store?.stop();
   }
 
-  assert.deepEqual([...auditor.traffic.problems, ...nodes.errors].slice(0, 5), []);
+  const firstProblems = [...auditor.traffic.problems, ...nodes.errors].slice(0, 5);
+  assert.deepEqual(firstProblems, []);
+
   const calls = Object.fromEntries(auditor.traffic.calls);
   return { happened, calls, ...auditor.totals, samples };
+}
+
+/** Yields each kind of event once, in a random order, and then any of them until the time is up. */
+function* drawEvents(kinds: [string, SoakEvent][], durationMs: number, random: SeededRandom) {
+  const endMs = monotonicMs() + durationMs;
+  const due = [...kinds];
+  while (due.length > 0 || monotonicMs() < endMs) {
+    const [nextDue] = due.splice(random.below(due.length), 1);
+    yield nextDue ?? random.pick(kinds);
+  }
 }
 
 function readLastLogs({ running }: Nodes): string {
   return running.flatMap(({ process }) => process.log().split("\n").slice(-LOG_LINES)).join("\n");
 }
 
-/** It also scrapes the metrics, because that could leak too. */
+/** Reads the gauges of the measured service. It scrapes the metrics first, because scraping could leak too. */
 async function readService(nodes: Nodes): Promise<Gauges> {
-  const { process } = nodes.at(ELDER);
+  const { process } = nodes.at(MEASURED_NODE);
   const headers = { authorization: `Bearer ${TOKEN}` };
   const page = await fetch(`http://127.0.0.1:${process.adminPort}/metrics`, { headers });
   assert.match(await page.text(), /^nodejs_active_resources/m);
@@ -107,15 +120,17 @@ async function readService(nodes: Nodes): Promise<Gauges> {
 }
 
 function nodeEvents(nodes: Nodes, random: SeededRandom): Record<string, SoakEvent> {
+  /** Ends a node, gracefully or not, and starts another at its position. */
   const replace = async (how: "drain" | "stop") => {
-    const position = random.below(ELDER);
+    const position = random.below(MEASURED_NODE);
     await nodes.end(position, how);
     const ended = { position, atMs: monotonicMs() };
-    // Short enough to go unnoticed, or long enough to count as down.
+    // The gap may be too short for the other nodes to notice, or so long that they count it as down.
     await pass(random.below(2_000));
     await nodes.start(position);
     return ended;
   };
+
   return {
     restart: () => replace("drain").then(() => undefined),
     kill: async () => ({ killed: await replace("stop") }),

@@ -1,4 +1,8 @@
-// Callers that send mixed calls through all frontends of all running nodes, and book each answer.
+// The traffic of the soak: a few callers send random calls through all frontends of all running nodes.
+//
+// In a visit, a caller picks a node and one kind of call, with its follow-ups such as a settlement. Units that it
+// takes from an audited key, or gives back, are booked in the current round. The auditor starts new rounds, and
+// compares the bookings of a finished one with the counts of the nodes.
 
 import { randomUUID } from "node:crypto";
 import { isCounted, type Source } from "tidegate";
@@ -13,8 +17,9 @@ import type { Booking } from "./accounts.ts";
 import { AUDITED, type Member, type Nodes, POSITIONS } from "./nodes.ts";
 
 const CALLERS = 4;
+/** A caller's pause between two visits. */
 const PAUSE_MS = 25;
-const TTL_MS = 2_000;
+const RESERVATION_TTL = "2000ms";
 /** Far above every timeout, so that only a call that hangs takes this long. */
 const HANG_MS = 30_000;
 /** The errors of calls that need the store while it is unreachable. */
@@ -22,15 +27,17 @@ const STORE_ERRORS = /STORE_UNAVAILABLE|"status":503|^503 |store could not decid
 
 /** The keys of one round, and the calls that they got. */
 export class Round {
-  /** They never run out. Every second round uses the same, so that one set is at rest during its audit. */
+  /** Keys that never run out. Rounds alternate between two sets, so that one is at rest during its audit. */
   readonly sumKeys: readonly string[];
-  /** It is new, and runs out. */
+  /** A key with a small limit, which is new in each round and runs out. */
   readonly smallKey: string;
   /** By "policy key". */
   readonly bookings = new Map<string, Booking[]>();
+  /** The duration of the slowest call, apart from those to a node that was ending. */
   slowestMs = 0;
   /** The callers that are in the middle of their calls. */
   busy = 0;
+  /** The visits that have ended. */
   finished = 0;
   /** The time of the last request that was surely allowed, by "policy position". */
   readonly allowedMs = new Map<string, number>();
@@ -62,7 +69,8 @@ async function readKnowsUntilMs({ process }: Member): Promise<number | undefined
 
 function outcomeOf(answer: Verdict | undefined): Booking["outcome"] {
   if (!answer) return "unknown";
-  // A proxy gets no source. The audited policies deny if Redis fails, so only its allowed requests are sure.
+  // The answer to a proxy has no source. The audited policies deny if Redis fails, so such a denial may hide a call
+  // that was counted. Only an allowed request is sure then.
   const isSure = answer.source ? isCounted({ source: answer.source }) : answer.allowed;
   if (!isSure) return "unknown";
   return answer.allowed ? "done" : "denied";
@@ -91,6 +99,7 @@ export class Traffic {
   }
 
   async #runCaller(): Promise<void> {
+    // Checks are listed twice, so they are drawn twice as often.
     const kinds = [
       this.#check,
       this.#check,
@@ -114,18 +123,18 @@ export class Traffic {
 
   /** A check or a list of two. Some are repeated with their id, and some are refunded. */
   async #check(visit: Visit): Promise<void> {
-    const requests = [this.#sumRequest(visit)];
-    const other = this.#sumRequest(visit);
-    if (this.#random.below(4) === 0 && other.key !== requests[0]!.key) requests.push(other);
-    const id = this.#random.below(8) === 0 ? randomUUID() : undefined;
-    const frontend = this.#frontendFor(visit, "check", requests, id);
+    const requests = [this.#drawRequest(visit)];
+    const other = this.#drawRequest(visit);
+    if (this.#oneIn(4) && other.key !== requests[0]!.key) requests.push(other);
+    const id = this.#oneIn(8) ? randomUUID() : undefined;
+    const frontend = this.#drawFrontend(visit, "check", requests, id);
     const check = () => frontend.check!(requests.length > 1 ? requests : requests[0]!, { id });
 
     const answer = await this.#take(visit, frontend, requests, check);
     if (!answer) return;
 
     if (id !== undefined) await this.#send(visit, frontend, check);
-    else if (this.#random.below(8) === 0) await this.#refund(visit, requests[0]!);
+    else if (this.#oneIn(8)) await this.#refund(visit, requests[0]!);
   }
 
   async #refund(visit: Visit, request: Request): Promise<void> {
@@ -138,8 +147,8 @@ export class Traffic {
 
   /** A check of the key that runs out. */
   async #exhaust(visit: Visit): Promise<void> {
-    const request = { ...this.#sumRequest(visit), key: visit.round.smallKey };
-    const frontend = this.#frontendFor(visit, "check", [request]);
+    const request = { ...this.#drawRequest(visit), key: visit.round.smallKey };
+    const frontend = this.#drawFrontend(visit, "check", [request]);
     const knowsUntilMs = this.#nodes.store ? undefined : await readKnowsUntilMs(visit.member);
     await this.#take({ ...visit, knowsUntilMs }, frontend, [request], () =>
       frontend.check!(request, {}),
@@ -151,7 +160,7 @@ export class Traffic {
     const { round, member } = visit;
     for (const key of [round.smallKey, this.#random.pick(round.sumKeys)]) {
       const request = { policy: "credit", key, cost: this.#random.between(1, 3) };
-      const frontend = this.#frontendFor(visit, "check", [request]);
+      const frontend = this.#drawFrontend(visit, "check", [request]);
       const sentMs = monotonicMs();
       const answer = await this.#take(visit, frontend, [request], () =>
         frontend.check!(request, {}),
@@ -160,15 +169,16 @@ export class Traffic {
     }
   }
 
+  /** A reservation, which is sometimes extended, and then settled with more or fewer units. */
   async #reserve(visit: Visit): Promise<void> {
-    const request = this.#sumRequest(visit);
-    const frontend = this.#frontendFor(visit, "reserve", [request]);
-    const reserve = () => frontend.reserve!(request, { ttl: `${TTL_MS}ms` });
+    const request = this.#drawRequest(visit);
+    const frontend = this.#drawFrontend(visit, "reserve", [request]);
+    const reserve = () => frontend.reserve!(request, { ttl: RESERVATION_TTL });
     const reservation = await this.#take(visit, frontend, [request], reserve);
     if (!reservation) return;
 
     const held = { id: reservation.id, ttlMs: reservation.ttlMs, requests: [request] };
-    if (this.#random.below(4) === 0) {
+    if (this.#oneIn(4)) {
       await this.#send(visit, frontend, () => frontend.extend!(held));
     }
 
@@ -179,9 +189,9 @@ export class Traffic {
   }
 
   async #peek(visit: Visit): Promise<void> {
-    const { cost: _, ...request } = this.#sumRequest(visit);
+    const { cost: _, ...request } = this.#drawRequest(visit);
     const call = this.#random.pick(["peek", "usage"] as const);
-    const frontend = this.#frontendFor(visit, call, [request]);
+    const frontend = this.#drawFrontend(visit, call, [request]);
     await this.#send<unknown>(visit, frontend, () => frontend[call]!(request));
   }
 
@@ -189,29 +199,39 @@ export class Traffic {
   async #useFreshKeys(visit: Visit): Promise<void> {
     const requestOf = (policy: string) => ({ policy, key: randomUUID(), cost: 1 });
     const throttle = visit.member.frontends.find(({ name }) => name === "CL.THROTTLE");
-    const kind = this.#random.below(this.#nodes.store && throttle ? 4 : 3);
-    if (kind === 0) {
+    const kinds = ["permit", "visitors", "visitors"];
+    if (this.#nodes.store && throttle) kinds.push("throttle");
+
+    const kind = kinds[this.#random.below(kinds.length)];
+    if (kind === "permit") {
       const request = requestOf("jobs");
-      const frontend = this.#frontendFor(visit, "reserve", [request]);
-      await this.#send(visit, frontend, () => frontend.reserve!(request, { ttl: `${TTL_MS}ms` }));
-    } else if (kind === 3 && throttle) {
+      const frontend = this.#drawFrontend(visit, "reserve", [request]);
+      await this.#send(visit, frontend, () => frontend.reserve!(request, { ttl: RESERVATION_TTL }));
+    } else if (kind === "throttle" && throttle) {
       const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "5/1s" }] as const;
       await this.#send(visit, throttle, () => throttle.check!({ ...requestOf("api"), limits }, {}));
     } else {
       const requests = Array.from({ length: 4 }, () => requestOf("visitors"));
-      const frontend = this.#frontendFor(visit, "check", requests);
+      const frontend = this.#drawFrontend(visit, "check", requests);
       await this.#send(visit, frontend, () => frontend.check!(requests, {}));
     }
   }
 
-  #sumRequest({ round }: Visit): Request {
+  /** Returns true in one of `count` draws, on average. */
+  #oneIn(count: number): boolean {
+    return this.#random.below(count) === 0;
+  }
+
+  /** Draws a request for an audited policy and a key that never runs out. */
+  #drawRequest({ round }: Visit): Request {
     const random = this.#random;
     const policy = random.pick(AUDITED);
     const key = random.pick(round.sumKeys);
     return { policy, key, cost: random.between(1, 3) };
   }
 
-  #frontendFor(
+  /** Draws one of the node's frontends that supports this call with these requests. */
+  #drawFrontend(
     { member }: Visit,
     call: keyof Frontend,
     requests: Request[],
@@ -233,7 +253,9 @@ export class Traffic {
     for (const request of requests) {
       this.#book(visit, request, Number(request.cost), times, outcome);
     }
-    if (outcome === "denied" && requests[0]!.key !== visit.round.smallKey) {
+
+    const hasRoom = requests[0]!.key !== visit.round.smallKey;
+    if (outcome === "denied" && hasRoom) {
       this.problems.push(`${frontend.name} denied a key with room: ${JSON.stringify(answer)}`);
     }
     return outcome === "done" ? answer : undefined;
@@ -244,10 +266,12 @@ export class Traffic {
     this.calls.set(frontend.name, (this.calls.get(frontend.name) ?? 0) + 1);
     const sentMs = monotonicMs();
 
+    // The call ends with its answer, when it hangs, or when its node ends and rejects all calls in flight.
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const cancel = systemTimer.after(HANG_MS, () => reject(new Error("the call hangs")));
     member.inFlight.add(reject);
-    if (this.#nodes.at(member.position) === member) call().then(resolve, reject);
+    const isStillRunning = this.#nodes.at(member.position) === member;
+    if (isStillRunning) call().then(resolve, reject);
     else reject(new Error("the service has ended"));
 
     const answer = await promise.catch((error) => {
@@ -266,6 +290,7 @@ export class Traffic {
     return { answer, times: { sentMs, endedMs } };
   }
 
+  /** Records the units that a call has taken, or given back if they are negative. */
   #book(
     { round, member: { position }, knowsUntilMs }: Visit,
     { policy, key }: Request,

@@ -1,12 +1,24 @@
-// The faults that every shared store must survive, each with its rule. The fixture of a store supplies `cause`.
+// The faults that every shared store must survive, in the order of the table in docs/store-faults.md.
+//
+// Each fault has a rule, and a `run` that asserts it. How the fault comes about differs by store, so the store's test
+// file supplies `cause`. What `cause` returns is the fault's effect, such as an outage with its repair. A node is a
+// limiter that allows LIMIT units for each key, and fails open; see scene.ts.
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { withHeapLimit } from "../../../packages/tidegate/test/support/heap-used.ts";
 import { blockProcess, connectsWhileBusy } from "./busy-start.ts";
-import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
+import {
+  countsAlone,
+  isUnavailable,
+  losesData,
+  type Outage,
+  outageAtStart,
+  outageLater,
+  survives,
+} from "./outages.ts";
+import { LIMIT, type Node, type Scene } from "./scene.ts";
 import { failsForStuckKey } from "./stuck-key.ts";
 import { servesWithinLimit } from "./within-limit.ts";
 
@@ -23,105 +35,25 @@ export interface Fault<Effect> {
   run(scene: Scene, cause: () => Promise<Effect>): Promise<void>;
 }
 
-export interface Outage {
-  /** The warning must match it. */
-  readonly reason: RegExp;
-  repair(): unknown;
-}
-
-/** Brings the store to an earlier state. If that interrupts its service, it calls `meanwhile` in the gap. */
-export type Restore = (meanwhile: () => Promise<unknown>) => Promise<unknown>;
-
 /** Infers the type of a fault's effect. */
 const fault = <Effect = unknown>(definition: Fault<Effect>) => definition;
 
-/** For the rules about a span of real time. */
+/** Lets real time pass, for the rules that are about a span of it. */
 function elapse(ms: number): Promise<void> {
   const end = performance.now() + ms;
   return eventually(() => assert.ok(performance.now() > end));
 }
 
-function isUnavailable(error: TidegateError): true {
-  assert.equal(error.code, "STORE_UNAVAILABLE");
-  assert.equal(error.transient, true);
-  assert.doesNotMatch(inspect(error, { depth: 9 }), new RegExp(PASSWORD));
-  return true;
-}
-
-/** The rules of every outage. */
-async function survives(node: Node, { reason, repair }: Outage): Promise<void> {
-  const request = { policy: "api", key: "during" } as const;
-  try {
-    assert.equal(await node.take("first"), "fail-open");
-    assert.match(await node.warns("TIDEGATE_STORE_UNAVAILABLE"), reason);
-    assert.equal(await node.take("during"), "fail-open");
-    await assert.rejects(node.limiter.usage(request), isUnavailable);
-    await assert.rejects(node.limiter.reset(request), isUnavailable);
-    await assert.rejects(node.limiter.ping(), isUnavailable);
-    assert.equal(node.messagesOf("TIDEGATE_STORE_UNAVAILABLE").length, 1);
-  } finally {
-    await repair();
-  }
-
-  await node.warns("TIDEGATE_STORE_BACK");
-  await node.ready();
-  assert.ok((await node.used("first")) <= 1, "a call in flight may count, but only once");
-  assert.equal(await node.used("during"), 0);
-}
-
-/** A node whose store is unreachable checks, refunds and resets in its own memory. */
-async function countsAlone(node: Node): Promise<void> {
-  const request = { policy: "api", key: "alone" } as const;
-  assert.partialDeepStrictEqual(await node.check("alone", LIMIT), {
-    allowed: true,
-    source: "fallback",
-  });
-  assert.partialDeepStrictEqual(await node.limiter.refund(request), {
-    remaining: 1,
-    source: "fallback",
-  });
-  await node.limiter.reset(request);
-  assert.equal((await node.check("alone")).remaining, LIMIT - 1);
-  await node.limiter.close();
-}
-
-async function outageAtStart(scene: Scene, cause: () => Promise<Outage>): Promise<void> {
-  const outage = await cause();
-  await survives(scene.open(), outage);
-}
-
-async function outageLater(scene: Scene, cause: () => Promise<Outage>): Promise<void> {
-  const node = scene.open();
-  await node.ready();
-  await node.check("before", 5);
-  assert.equal(await node.used("before"), 5);
-
-  await survives(node, await cause());
-  assert.equal(await node.used("before"), 5);
-  assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
-}
-
-/** Another limiter has used the store before `cause` is called, and this one after it. */
-async function losesData(scene: Scene, cause: () => Promise<Restore>): Promise<void> {
-  const earlier = scene.open();
-  await earlier.ready();
-  await earlier.limiter.close();
-
-  const restore = await cause();
-  const node = scene.open();
-  await node.ready();
-  await node.check("k", 5);
-  assert.equal(await node.used("k"), 5);
-  assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
-
-  await restore(() => node.take("meanwhile"));
-  await node.warns("TIDEGATE_STORE_LOST_DATA");
-  assert.equal(await node.used("k"), 0);
-}
+/** With so small a heap, the flood exceeds the memory of the queue, however fast the store is. */
+const FLOOD_HEAP_BYTES = 64 * 2 ** 20;
+const FLOOD_CHECKS = 40_000;
+/** This many failures in different ticks open a circuit. */
+const FAILURES_TO_OPEN = 5;
 
 const OUTAGE = "An outage";
 
 export const FAULTS = {
+  // Outages
   down: fault({
     title: "unreachable at the start",
     rule: OUTAGE,
@@ -156,6 +88,8 @@ export const FAULTS = {
       await survives(node, outage);
     },
   }),
+
+  // Trouble with a connection
   slowStart: fault<() => unknown>({
     title: "slow first connection",
     rule: "The first check waits for it, and is counted",
@@ -164,7 +98,7 @@ export const FAULTS = {
       eventually(async () => {
         const release = await delay();
         const first = scene.open({ timeout: "100ms" }).take("k");
-        await elapse(200);
+        await elapse(200); // twice the timeout
         await release();
         assert.equal(await first, "store");
       }),
@@ -221,6 +155,8 @@ export const FAULTS = {
       assert.equal(node.messagesOf("TIDEGATE_STORE_FAILED").length, 1);
     },
   }),
+
+  // Load and contention
   slow: fault({
     title: "slower than the timeout",
     rule: "`TIDEGATE_STORE_SLOW` suggests a timeout",
@@ -240,10 +176,11 @@ export const FAULTS = {
       await cause();
       const node = scene.open();
       await node.ready();
-      // These calls exceed the memory of the queue, however fast the store is.
-      const sources = await Promise.all(
-        withHeapLimit(2 ** 26, () => Array.from({ length: 40_000 }, (_, at) => node.take(`${at}`))),
-      );
+
+      const checkDistinctKeys = () =>
+        Array.from({ length: FLOOD_CHECKS }, (_, at) => node.take(`${at}`));
+      const sources = await Promise.all(withHeapLimit(FLOOD_HEAP_BYTES, checkDistinctKeys));
+
       assert.deepEqual(new Set(sources), new Set(["store", "overload"]), inspect(node.warnings));
       await node.warns("TIDEGATE_OVERLOADED");
     },
@@ -257,13 +194,14 @@ export const FAULTS = {
       await Promise.all(nodes.map((node) => node.ready()));
       await cause();
 
+      // Each check of the hot key costs a tenth of the limit, so 10 of the 8 × 12 fit.
       let allowed = 0;
-      const checkBoth = async (node: Node, at: number) => {
+      const checkHotAndOwnKey = async (node: Node, at: number) => {
         const [hot, other] = await Promise.all([node.check("hot", LIMIT / 10), node.take(`${at}`)]);
         assert.equal(other, "store");
         if (hot.allowed) allowed += 1;
       };
-      for (let round = 0; round < 12; round += 1) await Promise.all(nodes.map(checkBoth));
+      for (let round = 0; round < 12; round += 1) await Promise.all(nodes.map(checkHotAndOwnKey));
 
       assert.equal(allowed, 10);
     },
@@ -283,9 +221,9 @@ export const FAULTS = {
       await eventually(async () => assert.equal(await node.take("k"), "store"));
       const unlock = await lock();
       try {
-        // Five failures in different ticks would open the circuit.
+        // If these denials counted as failures, they would open the circuit, and the last check would fail open.
         const checks = [node.check("k")];
-        while (checks.length < 6) {
+        while (checks.length <= FAILURES_TO_OPEN) {
           await new Promise(setImmediate);
           checks.push(node.check("k"));
         }
@@ -306,6 +244,8 @@ export const FAULTS = {
     pace: "waits",
     run: failsForStuckKey,
   }),
+
+  // Lost or unreadable data
   emptied: fault({
     title: "all data is lost",
     rule: "`TIDEGATE_STORE_LOST_DATA`",
@@ -366,7 +306,7 @@ export const FAULTS = {
 
       await damage();
       const [damaged, other] = await Promise.all([node.check("k"), node.take("other")]);
-      assert.notEqual(damaged.remaining, LIMIT - 501);
+      assert.notEqual(damaged.remaining, LIMIT - 500 - 1, "the damage has taken effect");
 
       for (let count = 0; count < 10; count += 1) await node.take("k");
       assert.equal(other, "store");
@@ -374,11 +314,14 @@ export const FAULTS = {
       assert.equal(await node.used("other"), 3);
     },
   }),
+
+  // Use of resources
   idle: fault<() => unknown>({
     title: "no calls",
     rule: "The limiter soon sends nothing, also with `onStoreFailure: share`",
     pace: "waits",
     async run(scene, watch) {
+      // The value of `traffic()` changes whenever the store gets a call.
       const traffic = await watch();
       const atStart = traffic();
       await scene.open({ onStoreFailure: "share" }).ready();
@@ -397,6 +340,7 @@ export const FAULTS = {
     async run(scene, watch) {
       const connections = await watch();
       const store = scene.createStore();
+      // In each round two limiters take a unit each, and the count outlives them.
       for (const used of [2, 4]) {
         const [first, last] = [scene.open({}, store), scene.open({}, store)];
         await Promise.all([first.take("k"), last.take("k")]);

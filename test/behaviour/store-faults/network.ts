@@ -1,8 +1,13 @@
-// The faults of the network, for every store that has a server.
+// The causes of network faults, for every store that has a server.
+//
+// The store connects through a proxy, which can refuse, delay, drop or cut its traffic. A piece is one chunk of data
+// that the proxy gets from a client. A test can wait for a certain piece, so that a fault hits exactly one call.
 
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import type { Causes } from "./suite.ts";
+
+const ANY_PIECE = /^/;
 
 /**
  * Starts a proxy in front of a server.
@@ -10,14 +15,15 @@ import type { Causes } from "./suite.ts";
  */
 export async function startNetwork(context: Scope, target: number, commit = /unanswered/) {
   let pieces = 0;
-  let next: { pattern: RegExp; action(): unknown } | undefined;
+  /** What to do at the next piece that matches. */
+  let trigger: { pattern: RegExp; action(): unknown } | undefined;
   const proxy = await startFaultProxy({
     target,
     heard(piece) {
       pieces += 1;
-      if (!next?.pattern.test(piece.toString("latin1"))) return;
-      const { action } = next;
-      next = undefined;
+      if (!trigger?.pattern.test(piece.toString("latin1"))) return;
+      const { action } = trigger;
+      trigger = undefined;
       action();
     },
   });
@@ -36,18 +42,20 @@ export async function startNetwork(context: Scope, target: number, commit = /una
     pieces: () => pieces,
     heal: () => proxy.turn({ kind: "pass" }),
     /** Runs `action` once, before the next matching piece of a client is forwarded. */
-    onNext(action: () => unknown, pattern = /^/) {
-      next = { pattern, action };
+    onNext(action: () => unknown, pattern = ANY_PIECE) {
+      trigger = { pattern, action };
     },
   };
 }
 
 export type Network = Awaited<ReturnType<typeof startNetwork>>;
 
+/** Makes the store as slow as a distant one. */
 const delay = ({ proxy }: Network) => proxy.turn({ kind: "delay", ms: 20 });
 
 /** How to cause each fault. faults.ts says what each must return. */
 export const NETWORK_CAUSES = {
+  // Outages: each returns the reason that the warning must give, and its repair.
   async down({ proxy, heal }) {
     await proxy.turn({ kind: "refuse" });
     return { reason: /ECONNREFUSED.*check .* url/i, repair: heal };
@@ -56,6 +64,8 @@ export const NETWORK_CAUSES = {
     await proxy.turn({ kind: "drop", percent: 100 });
     return { reason: /answer|connection/i, repair: heal };
   },
+
+  // Trouble with a connection
   async slowStart({ proxy, heal }) {
     await proxy.turn({ kind: "delay", ms: 250 });
     return heal;
@@ -70,10 +80,14 @@ export const NETWORK_CAUSES = {
     };
     onNext(cutReply, commit);
   },
+
+  // Load and contention
   slow: delay,
   flood: ({ bypass }) => bypass(),
   hotKey: delay,
   withinLimit: delay,
+
+  // Use of resources: each returns a function that reads a counter.
   idle: ({ pieces }) => pieces,
   reopened:
     ({ proxy }) =>

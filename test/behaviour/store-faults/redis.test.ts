@@ -1,18 +1,21 @@
-// The fault suite on a Redis, with the store's own connection.
+// Runs the faults of faults.ts on Redis, with the store's own connection.
+//
+// Each test gets a new server that writes its data to a folder, behind a proxy. The proxy keeps the address stable, so
+// a test can put another server in its place. This file says how to cause each fault, or why its rule does not apply.
 
 import { cpSync } from "node:fs";
 import { redisStore } from "tidegate/redis";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext } from "vitest";
-import type { Restore } from "./faults.ts";
 import { NETWORK_CAUSES, startNetwork } from "./network.ts";
+import type { Restore } from "./outages.ts";
 import { REDIS_CAUSES } from "./redis-causes.ts";
 import { PASSWORD } from "./scene.ts";
 import { faultSuite } from "./suite.ts";
 
 /** Starts a Redis that writes its data to a folder, behind a proxy. */
-async function start(context: TestContext) {
+async function startSite(context: TestContext) {
   async function serve(directory: string) {
     const server = await startRedis({
       args: ["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"],
@@ -52,25 +55,33 @@ async function start(context: TestContext) {
 describe("Redis", { skip: withoutRedis }, () => {
   faultSuite(
     "Redis",
-    start,
+    startSite,
     {
       ...NETWORK_CAUSES,
       ...REDIS_CAUSES,
+
+      // Outages: each returns the reason that the warning must give, and its repair.
       async password({ server }) {
-        const set = (password: string) => server.client.config("SET", "requirepass", password);
-        await set("another");
-        return { reason: /WRONGPASS.*Check .* password/, repair: () => set(PASSWORD) };
+        const setPassword = (password: string) =>
+          server.client.config("SET", "requirepass", password);
+        await setPassword("another");
+        return { reason: /WRONGPASS.*Check .* password/, repair: () => setPassword(PASSWORD) };
       },
       async restart({ server, directory, replace }) {
         await server.stop();
         return { reason: /connection/, repair: () => replace(directory) };
       },
+      // The old server stays read-only, and the repair moves the address to a new one.
       demoted: async (site) => ({ ...(await REDIS_CAUSES.readOnly(site)), repair: site.replace }),
+
+      // Idle connections
       idleClosed({ server, bypass }) {
         bypass();
         return () => server.client.call("CLIENT", "KILL", "TYPE", "normal");
       },
       idle: "keeps announcing itself",
+
+      // Lost data
       emptied: ({ restore }) => restore(),
       snapshot({ directory, restore }) {
         const copy = temporaryFolder("redis");
@@ -82,6 +93,7 @@ describe("Redis", { skip: withoutRedis }, () => {
         return /Set appendonly yes/;
       },
     },
+    // The tags of the faults that take seconds.
     ["long"],
   );
 });

@@ -1,13 +1,19 @@
-// The limiters of one test of the fault suite, on a store of their own.
+// The limiters of one test of the fault suite.
+//
+// A scene is a store of its own, with all limiters that the test opens on it. Each limiter stands for a node of an
+// application. It has one policy, "api", and records its warnings. The source of a decision shows whether the store
+// has decided ("store") or has failed ("fail-open").
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type PolicyOptions, type Store, type Warning } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 
+/** The units of each key. */
 export const LIMIT = 1_000;
 /** The password of each store that has one. No warning and no error may contain it. */
 export const PASSWORD = "sesame-4711";
 
+/** A window of a century, which does not end during a test. */
 const limits = [fixedWindow({ limit: LIMIT, window: "36500d" })];
 
 export class Scene {
@@ -58,7 +64,7 @@ export class Node {
 
   /** Waits until the store decides a check. */
   ready(): Promise<void> {
-    return eventually(async () => assert.equal(await this.#takeAny(), "store"));
+    return eventually(async () => assert.equal(await this.#takeFreshKey(), "store"));
   }
 
   /** Returns the units in use, as soon as the store answers. */
@@ -70,6 +76,7 @@ export class Node {
     });
   }
 
+  /** Returns the messages of the warnings so far that have this code. */
   messagesOf(code: string): string[] {
     return this.warnings.filter((warning) => warning.code === code).map(({ message }) => message);
   }
@@ -77,13 +84,13 @@ export class Node {
   /** Makes checks until there is a warning with this code, and returns its message. */
   warns(code: string): Promise<string> {
     return eventually(async () => {
-      await this.#takeAny();
+      await this.#takeFreshKey();
       const [message] = this.messagesOf(code);
       return message ?? assert.fail(`no ${code} in ${JSON.stringify(this.warnings)}`);
     });
   }
 
-  #takeAny(): Promise<string> {
+  #takeFreshKey(): Promise<string> {
     return this.take(crypto.randomUUID());
   }
 }

@@ -1,4 +1,7 @@
-// The fault suite on SQLite.
+// Runs the faults of faults.ts on SQLite.
+//
+// SQLite has no server, so the faults come from the file system or from a second connection to the file. In the table
+// below, a function causes its fault, a text says why the rule does not apply, and an object names a test elsewhere.
 
 import {
   chmodSync,
@@ -20,31 +23,52 @@ import { COUNTS_FILE } from "../../../packages/tidegate/src/stores/sql/sqlite-fi
 import { faultSuite } from "./suite.ts";
 
 const NOBODY_UID = 65_534;
-/** The byte in the header of a database that names the version for writers. It is 2 in WAL mode. */
+/** The byte in the header of a database that names the version for writers. */
 const WRITE_VERSION_OFFSET = 18;
+const WAL_VERSION = 2;
+const UNKNOWN_VERSION = 3;
 
-function start() {
+/** Chooses a folder for the store, which does not exist yet. */
+function createSite() {
   const parent = temporaryFolder("sqlite");
   const directory = join(parent, "limits");
   const file = join(directory, COUNTS_FILE);
 
   /** Runs SQL on another connection. Returns a function that closes it. */
-  function begin(sql: string): () => void {
+  function runAndStayOpen(sql: string): () => void {
     mkdirSync(directory, { recursive: true });
     const database = new DatabaseSync(file);
     database.exec(sql);
     return () => database.close();
   }
 
-  const query = (sql: string) => begin(sql)();
-  return { parent, file, begin, query, createStore: () => sqliteStore({ directory }) };
+  const query = (sql: string) => runAndStayOpen(sql)();
+  return { parent, file, runAndStayOpen, query, createStore: () => sqliteStore({ directory }) };
+}
+
+/** Lets another connection commit every 5 ms, and take the lock again at once. Returns a function that stops it. */
+function keepWriting(file: string): () => void {
+  const writer = new DatabaseSync(file);
+  writer.exec("PRAGMA synchronous = OFF; CREATE TABLE writes (n); BEGIN IMMEDIATE");
+  let cancel: () => void;
+  const write = () => {
+    writer.exec("INSERT INTO writes VALUES (1); COMMIT; BEGIN IMMEDIATE");
+    cancel = systemTimer.after(5, write);
+  };
+  write();
+  return () => {
+    cancel();
+    writer.close();
+  };
 }
 
 faultSuite(
   "SQLite",
-  start,
+  createSite,
   {
+    // Outages: each returns the reason that the warning must give, and its repair.
     down({ parent }) {
+      // A file takes the place of the parent folder.
       rmSync(parent, { recursive: true });
       writeFileSync(parent, "");
       return { reason: /ENOTDIR.*choose another directory/, repair: () => rmSync(parent) };
@@ -69,43 +93,38 @@ faultSuite(
           file,
           readFileSync(file).fill(version, WRITE_VERSION_OFFSET, WRITE_VERSION_OFFSET + 1),
         );
-      setVersion(3);
-      return { reason: /readonly.*let this process write/, repair: () => setVersion(2) };
+      setVersion(UNKNOWN_VERSION);
+      return { reason: /readonly.*let this process write/, repair: () => setVersion(WAL_VERSION) };
     },
     full: {
       file: "packages/tidegate/test/sqlite.faults.test.ts",
       test: "a full disk fails calls",
     },
     restart: "no server",
-    // A stopped process keeps the lock of the file in this way.
-    frozen: ({ begin }) => ({ reason: /no answer|lock/, repair: begin("BEGIN IMMEDIATE") }),
+    // An open transaction keeps the lock of the file, as a stopped process would.
+    frozen: ({ runAndStayOpen }) => ({
+      reason: /no answer|lock/,
+      repair: runAndStayOpen("BEGIN IMMEDIATE"),
+    }),
     moved: "no server",
     demoted: "no server",
-    slowStart: ({ begin }) => begin("BEGIN EXCLUSIVE"),
+
+    // Trouble with a connection
+    slowStart: ({ runAndStayOpen }) => runAndStayOpen("BEGIN EXCLUSIVE"),
     idleClosed: "no server",
     busyStart: "no server",
     paused: "no server",
     lostAnswer: "no server",
+
+    // Load and contention. The empty causes need no preparation.
     slow: "a slow disk blocks the process",
     flood() {},
     hotKey() {},
     withinLimit() {},
-    // Another connection keeps committing, and takes the lock again at once.
-    locked({ file }) {
-      const writer = new DatabaseSync(file);
-      writer.exec("PRAGMA synchronous = OFF; CREATE TABLE writes (n); BEGIN IMMEDIATE");
-      let cancel: () => void;
-      const write = () => {
-        writer.exec("INSERT INTO writes VALUES (1); COMMIT; BEGIN IMMEDIATE");
-        cancel = systemTimer.after(5, write);
-      };
-      write();
-      return () => {
-        cancel();
-        writer.close();
-      };
-    },
+    locked: ({ file }) => keepWriting(file),
     stuck: "it locks all keys: see frozen",
+
+    // Lost or unreadable data
     emptied:
       ({ query }) =>
       async () =>
@@ -116,19 +135,22 @@ faultSuite(
     },
     volatile: "no such setting",
     evicts: "never evicts",
+    // The row belongs to the key "k" of the policy "api". Its state begins with the number of its format.
     otherVersion: ({ query }) =>
       query("UPDATE tidegate_counts SET state = '[99,[],[]]' WHERE name = 'k:api:k'"),
     damaged: ({ query }) =>
       query("UPDATE tidegate_counts SET state = 'damaged' WHERE name = 'k:api:k'"),
+
+    // Use of resources. Each write touches the write-ahead log, and the last connection deletes it.
     idle:
       ({ file }) =>
       () =>
         statSync(`${file}-wal`, { throwIfNoEntry: false })?.mtimeMs,
-    // The last connection deletes the log.
     reopened:
       ({ file }) =>
       () =>
         Number(existsSync(`${file}-wal`)),
   },
+  // The tags of the faults that take seconds.
   ["long"],
 );

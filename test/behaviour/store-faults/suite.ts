@@ -1,4 +1,7 @@
-// Runs all faults on one store, and compares its column in docs/store-faults.md.
+// Turns the faults of faults.ts into tests of one store.
+//
+// The store's test file supplies a site, which is an empty store with the means to disturb it, and a cause for each
+// fault. One further test compares the faults and causes with the store's column in docs/store-faults.md.
 
 import assert from "node:assert/strict";
 import type { Store } from "tidegate";
@@ -53,6 +56,7 @@ export function faultSuite<Site extends { createStore(): Store }>(
     });
   }
 
+  // Faults that mostly wait run side by side, and the others one at a time.
   for (const row of rows) if (row.pace !== "waits") addTest(row);
   describe(`${store}: faults that take seconds`, { concurrent: true }, () => {
     runAtMost(4);
@@ -60,25 +64,26 @@ export function faultSuite<Site extends { createStore(): Store }>(
   });
 
   test(`${store}: the table of the docs matches the suite`, () => {
-    const lines = read("docs/store-faults.md").match(/(?<=^\| ).*(?= \|$)/gm)!;
-    const [head, ...body] = lines.map((line) => line.split(" | "));
-    const column = head!.indexOf(store);
-
-    const documented = body.map((cells) => ({
-      title: cells[0],
-      rule: cells[1],
-      cell: cells[column],
-    }));
     const tested = rows.map(({ title, rule, cause }) => ({
       title,
       rule,
       cell: typeof cause === "string" ? cause : "✓",
     }));
-    assert.deepEqual(documented, tested);
+    assert.deepEqual(readDocumentedFaults(store), tested);
 
     for (const { cause } of rows) {
       const isTestedElsewhere = typeof cause === "object";
       if (isTestedElsewhere) assert.ok(read(cause.file).includes(cause.test), cause.test);
     }
   });
+}
+
+/** Returns each row of the page's table: the fault, its rule, and the cell in the column of this store. */
+function readDocumentedFaults(store: string) {
+  // The text of each row, without the bars at its ends.
+  const lines = read("docs/store-faults.md").match(/(?<=^\| ).*(?= \|$)/gm)!;
+  const [head, ...body] = lines.map((line) => line.split(" | "));
+  const column = head!.indexOf(store);
+
+  return body.map((cells) => ({ title: cells[0], rule: cells[1], cell: cells[column] }));
 }

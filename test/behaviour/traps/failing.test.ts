@@ -1,5 +1,9 @@
-// Traps of a failing store behind a failure policy: on a real Redis that is stopped and resumed, and on a store that
-// fails on command, so that a test can choose each instant.
+// Traps of a failing store. A trap is a mistake that other rate limiters have made; test/README.md lists them by
+// number.
+//
+// If the store gives no answer, the policy's `onStoreFailure` decides. After several failures the circuit opens:
+// checks no longer reach the store, and only probes test whether it is back. The first suite has a fake store and a
+// manual clock that starts at a full hour. The second freezes a real Redis.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Decision, fixedWindow, type Limiter } from "tidegate";
@@ -16,28 +20,45 @@ import {
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 
-const HOUR_MS = 3_600_000;
+const HOUR_SECONDS = 3_600;
+const HOUR_MS = HOUR_SECONDS * 1_000;
 const limits = [fixedWindow({ limit: 100, window: "1h" })];
 const POLICIES = {
   allow: { limits, onStoreFailure: "allow" },
   deny: { limits, onStoreFailure: "deny" },
   local: { limits, onStoreFailure: "local" },
+  // Opens the circuit and tests the connection, without touching the counts of the others.
   opener: { limits },
 } as const;
 /** Each of these policies is named after its `onStoreFailure`. */
 const FAILURE_POLICIES = ["allow", "deny", "local"] as const;
 
 /** Returns the remaining units, which must come from the store. */
-const left = async (limiter: Limiter, request: { policy: string; key: string }) => {
+const unitsLeft = async (limiter: Limiter, request: { policy: string; key: string }) => {
   const { remaining, source } = await limiter.peek({ ...request, cost: 0 });
   assert.equal(source, "store");
   return remaining;
 };
 
+const OPENER = { policy: "opener", key: "k" };
+
+const freeze = (server: RedisServer) => process.kill(server.pid, "SIGSTOP");
+const thaw = (server: RedisServer) => process.kill(server.pid, "SIGCONT");
+
+function waitUntilStoreDecides(limiter: Limiter): Promise<void> {
+  return eventually(async () => assert.equal((await limiter.check(OPENER)).source, "store"));
+}
+
+/** A refund rejects in an outage. Its error names the next probe only if the circuit is open. */
+function assertCircuitIsOpen(limiter: Limiter): Promise<void> {
+  return assert.rejects(limiter.refund(OPENER), /unavailable .*; next probe/);
+}
+
 describe("a store that fails on command", () => {
   test("trap 4: a call that timed out is not retried by itself, and a retry under its id is charged once", async () => {
     for (const policy of FAILURE_POLICIES) {
       const { limiter, store, expire } = createGuardedLimiter(POLICIES);
+      // Let the limiter finish its start, so that only the calls below are recorded.
       await settled();
       store.set("hung");
       store.calls.length = 0;
@@ -52,20 +73,22 @@ describe("a store that fails on command", () => {
       await Promise.all(calls);
       assert.deepEqual(store.calls, ["take", "take", "take"], policy);
 
+      // The hanging calls now reach the store, and take 3 × 10 of the 100 units.
       store.thaw();
       store.set("up");
-      assert.equal(await left(limiter, request), 70, "late requests are charged once");
+      assert.equal(await unitsLeft(limiter, request), 70, "late requests are charged once");
 
-      const again = [
+      // Each retry gets the decision of its first attempt.
+      const retries = [
         await limiter.check(request, { id: "c" }),
         await limiter.check([request], { id: "e" }),
         await limiter.reserve(request, { id: "r" }),
       ];
       assert.deepEqual(
-        again.map(({ remaining, source }) => ({ remaining, source })),
+        retries.map(({ remaining, source }) => ({ remaining, source })),
         [90, 80, 70].map((remaining) => ({ remaining, source: "store" })),
       );
-      assert.equal(await left(limiter, request), 70, policy);
+      assert.equal(await unitsLeft(limiter, request), 70, policy);
     }
   });
 
@@ -73,12 +96,12 @@ describe("a store that fails on command", () => {
     const { limiter, timer, goDown } = createGuardedLimiter(POLICIES);
     const request = { policy: "allow", key: "k" };
     await limiter.check({ ...request, cost: 99 });
-    const told = await limiter.check({ ...request, cost: 2 });
+    const denial = await limiter.check({ ...request, cost: 2 });
 
     await timer.advanceMs(500);
     const cached: Decision = await limiter.check({ ...request, cost: 50 });
     assert.deepEqual(cached, {
-      ...told,
+      ...denial,
       retryAfterMs: HOUR_MS - 500,
       resetAfterMs: HOUR_MS - 500,
       source: "cache",
@@ -102,18 +125,18 @@ describe("a store that fails on command", () => {
   }, async () => {
     const { limiter, store, timer, goDown } = createGuardedLimiter(POLICIES);
     await goDown();
-    // Until the report of the first failures is over.
+    // Wait until the first failures have been reported.
     await timer.advanceMs(1_500);
     store.calls.length = 0;
 
-    for (let second = 0; second < 3_600; second += 1) {
+    for (let second = 0; second < HOUR_SECONDS; second += 1) {
       for (const policy of FAILURE_POLICIES) await limiter.check({ policy, key: `k${second}` });
       await timer.advanceMs(1_000);
       assert.ok(timer.size <= 2, `${timer.size} timers: a probe, an announcement`);
     }
 
     // With the shortest jitter there is a probe every 250 ms, after three earlier ones.
-    assert.ok(store.calls.length <= 4 * 3_600 + 3, `${store.calls.length} calls`);
+    assert.ok(store.calls.length <= 4 * HOUR_SECONDS + 3, `${store.calls.length} calls`);
     assert.deepEqual(new Set(store.calls), new Set(["ping"]));
     assert.equal(store.hanging, 0);
   });
@@ -121,24 +144,22 @@ describe("a store that fails on command", () => {
 
 describe("a Redis that is stopped", { skip: withoutRedis }, () => {
   /** Opens a limiter with its own connection, and waits until the store decides. */
-  const open = async (server: RedisServer) => {
+  const openConnected = async (server: RedisServer) => {
     const calls: string[] = [];
     const limiter = createLimiter({
       store: redisStore({ url: server.url }),
       telemetry: { storeCalled: (operation) => void calls.push(operation) } as InternalTelemetry,
       policies: POLICIES,
     });
-    await eventually(async () => {
-      assert.equal((await limiter.check({ policy: "opener", key: "k" })).source, "store");
-    });
+    await waitUntilStoreDecides(limiter);
     return { limiter, calls };
   };
 
   test("trap 4: a request answered by the failure policy is charged once if retried under its id", async () => {
     const server = await startRedis();
-    const { limiter } = await open(server);
+    const { limiter } = await openConnected(server);
 
-    process.kill(server.pid, "SIGSTOP");
+    freeze(server);
     const requests = FAILURE_POLICIES.map((policy) => ({ policy, key: "k", cost: 10, id: "c" }));
     const sources = { allow: "fail-open", deny: "fail-closed", local: "fallback" };
     const decisions = await limiter.checkEach(requests);
@@ -147,7 +168,7 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
       FAILURE_POLICIES.map((policy) => sources[policy]),
     );
 
-    process.kill(server.pid, "SIGCONT");
+    thaw(server);
     for (const request of requests) {
       for (let time = 0; time < 3; time += 1) {
         await eventually(async () => {
@@ -156,7 +177,7 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
           assert.equal(remaining, 90, request.policy);
         });
       }
-      assert.equal(await eventually(() => left(limiter, splitId(request)[0])), 90);
+      assert.equal(await eventually(() => unitsLeft(limiter, splitId(request)[0])), 90);
     }
 
     await limiter.close();
@@ -165,20 +186,17 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
 
   test("trap 6: its denials stay in force while it is stopped, until the limit is raised", async () => {
     const server = await startRedis();
-    const { limiter } = await open(server);
+    const { limiter } = await openConnected(server);
     for (const policy of FAILURE_POLICIES) {
       await limiter.check({ policy, key: "k", cost: 100 });
       assert.equal((await limiter.check({ policy, key: "k" })).allowed, false);
     }
 
-    process.kill(server.pid, "SIGSTOP");
+    freeze(server);
     await eventually(async () => {
-      const { source } = await limiter.check({ policy: "opener", key: "k" });
+      const { source } = await limiter.check(OPENER);
       assert.equal(source, "fail-open");
-      await assert.rejects(
-        limiter.refund({ policy: "opener", key: "k" }),
-        /unavailable .*; next probe/,
-      );
+      await assertCircuitIsOpen(limiter);
     });
 
     for (const policy of FAILURE_POLICIES) {
@@ -191,10 +209,11 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
       assert.equal((await limiter.check({ policy, key: "k" })).source, "fail-open");
     }
 
-    process.kill(server.pid, "SIGCONT");
+    thaw(server);
     await eventually(async () => {
       for (const policy of FAILURE_POLICIES) {
         const { remaining, source } = await limiter.peek({ policy, key: "k", cost: 0 });
+        // Of the raised limit of 200, only the first 100 units were counted.
         assert.equal(remaining, 100);
         assert.equal(source, "store");
       }
@@ -206,26 +225,22 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
 
   test("trap 8: ever new keys while it is stopped cause no calls but probes", async () => {
     const server = await startRedis();
-    const { limiter, calls } = await open(server);
-    process.kill(server.pid, "SIGSTOP");
-    await eventually(() =>
-      assert.rejects(limiter.refund({ policy: "opener", key: "k" }), /unavailable .*; next probe/),
-    );
+    const { limiter, calls } = await openConnected(server);
+    freeze(server);
+    await eventually(() => assertCircuitIsOpen(limiter));
 
     calls.length = 0;
-    const asked = sized(20_000);
-    for (let index = 0; index < asked; index += 1) {
+    const checkCount = sized(20_000);
+    for (let index = 0; index < checkCount; index += 1) {
       const policy = FAILURE_POLICIES[index % 3]!;
       const { source } = await limiter.check({ policy, key: `k${index}` });
       assert.notEqual(source, "store");
     }
-    const checks = calls.filter((operation) => /^eval/.test(operation));
-    assert.ok(checks.length < 100, `${checks.length} calls for ${asked} checks`);
+    const scriptCalls = calls.filter((operation) => /^eval/.test(operation));
+    assert.ok(scriptCalls.length < 100, `${scriptCalls.length} calls for ${checkCount} checks`);
 
-    process.kill(server.pid, "SIGCONT");
-    await eventually(async () => {
-      assert.equal((await limiter.check({ policy: "opener", key: "k" })).source, "store");
-    });
+    thaw(server);
+    await waitUntilStoreDecides(limiter);
 
     await limiter.close();
     await server.stop();

@@ -1,5 +1,8 @@
-// Traps of reservations and permits while the store is down: calls that hang, and holders that were disconnected and
-// return.
+// Traps of reservations and permits: calls that hang, holders that return after a partition, and clocks that step.
+//
+// A trap is a mistake that other rate limiters have made; test/README.md lists them by number. A reservation holds
+// units, and a permit a place in a concurrency limit, until it is settled or its ttl ends. All tests but the first run
+// in two "worlds", in memory and on a real Redis, on a clock that only `world.pass()` moves.
 
 import assert from "node:assert/strict";
 import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError } from "tidegate";
@@ -14,8 +17,19 @@ import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
+/** A settlement far beyond every limit here. */
+const HUGE_COST = 1_000_000;
+
 const request = { policy: "api", key: "k" };
 const job = { policy: "job", key: "k" };
+
+/** A settlement without an answer stays pending. This makes it fail as the other calls do. */
+const rejectIfPending = ({ pending }: Settlement) => {
+  if (pending) throw new TidegateError("STORE_UNAVAILABLE", "the settlement is pending");
+};
 
 test("trap 14: while Redis hangs, calls for units and permits end by themselves and can be retried", {
   skip: withoutRedis,
@@ -35,46 +49,48 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
 
   try {
     const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1h" });
-    const [kept, given] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
-    let worked = 0;
-    const orReject = ({ pending }: Settlement) => {
-      if (pending) throw new TidegateError("STORE_UNAVAILABLE", "the settlement is pending");
-    };
+    const [extendedPermit, releasedPermit] = await Promise.all([
+      limiter.reserve(job),
+      limiter.reserve(job),
+    ]);
+    let jobsRun = 0;
     const calls = {
       reserve: () => limiter.reserve({ ...request, cost: 3 }, { id: "r", ttl: "1h" }),
-      settle: () => limiter.settle(reservation, 4).then(orReject),
+      settle: () => limiter.settle(reservation, 4).then(rejectIfPending),
       refund: () => limiter.refund({ ...request, cost: 0 }, { id: "b" }),
       acquire: () => limiter.reserve(job, { id: "p" }),
-      extend: () => limiter.extend(kept),
-      release: () => limiter.settle(given).then(orReject),
-      schedule: () => limiter.schedule(job, async () => (worked += 1), { retry: false }),
+      extend: () => limiter.extend(extendedPermit),
+      release: () => limiter.settle(releasedPermit).then(rejectIfPending),
+      schedule: () => limiter.schedule(job, async () => (jobsRun += 1), { retry: false }),
     };
 
     restoreTimeouts();
     process.kill(server.pid, "SIGSTOP");
-    // Run all calls twice: first on the hanging connection, then without one. Redis resumes only after all have ended.
+    // The first round meets the hanging connection, and the second has none. Redis resumes only after both.
     for (let time = 0; time < 2; time += 1) {
       for (const [name, result] of Object.entries(await endingsOf(calls))) {
         assert.deepEqual(result, { code: "STORE_UNAVAILABLE", transient: true }, name);
       }
     }
-    assert.equal(worked, 0, "no work runs without a permit");
+    assert.equal(jobsRun, 0, "no work runs without a permit");
 
     process.kill(server.pid, "SIGCONT");
     for (const call of Object.values(calls)) await eventually<unknown>(call);
     extendTimeouts();
-    // Redis may run the hanging calls as late as now. Under the same ids that changes nothing.
+
+    // Redis may still run the calls of the old connections, which changes nothing under the same ids. It is done when
+    // only the limiter and this test are connected.
     await eventually(async () => {
       assert.match(await server.client.info("clients"), /connected_clients:2\r/);
     });
 
     const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
-    assert.equal(await left(), 93, "4 and 3 were taken");
+    assert.equal(await left(), 100 - 4 - 3, "the settlement and the new reservation");
     assert.equal((await limiter.settle(reservation, 0)).settled, true);
-    assert.equal(await left(), 93, "it was settled once");
-    assert.equal(worked, 1);
-    assert.equal(await limiter.extend(kept), true);
-    assert.equal((await limiter.settle(given)).settled, false, "it is released already");
+    assert.equal(await left(), 100 - 4 - 3, "it was settled once");
+    assert.equal(jobsRun, 1);
+    assert.equal(await limiter.extend(extendedPermit), true);
+    assert.equal((await limiter.settle(releasedPermit)).settled, false, "it is released already");
   } finally {
     await limiter.close();
     await server.stop();
@@ -96,8 +112,8 @@ async function endingsOf(calls: Readonly<Record<string, () => Promise<unknown>>>
 inEveryWorld("holding", (world) => {
   for (const { name, limitOf, overMs } of ALGORITHMS) {
     test(`trap 17: late settlements of a disconnected holder are a debt with a floor: ${name}`, async () => {
-      let lost = false;
-      const limiter = world.openLossy({ api: { limits: [limitOf(10)] } }, () => lost);
+      let isLosingAnswers = false;
+      const limiter = world.openLossy({ api: { limits: [limitOf(10)] } }, () => isLosingAnswers);
       const reservations = await Promise.all(
         Array.from({ length: 10 }, () => limiter.reserve(request, { ttl: "1d" })),
       );
@@ -105,19 +121,20 @@ inEveryWorld("holding", (world) => {
       await world.pass(overMs / 4);
 
       // The disconnected holder keeps settling. Every call arrives, and every response is lost.
-      lost = true;
+      isLosingAnswers = true;
       for (let time = 0; time < 3; time += 1) {
         for (const reservation of reservations) {
-          assert.equal((await limiter.settle(reservation, 1_000_000)).pending, true);
+          assert.equal((await limiter.settle(reservation, HUGE_COST)).pending, true);
         }
       }
-      lost = false;
+      isLosingAnswers = false;
       for (const reservation of reservations) {
-        assert.equal((await limiter.settle(reservation, 1_000_000)).settled, true);
+        assert.equal((await limiter.settle(reservation, HUGE_COST)).settled, true);
       }
 
       const denied = await limiter.check(request);
       assert.equal(denied.allowed, false, "used units count");
+      // The debt is capped, so it is paid off within twice the time that the limit needs to recover.
       assert.ok(denied.retryAfterMs! <= 2 * overMs, `${denied.retryAfterMs} ms`);
 
       await world.pass(2 * overMs);
@@ -128,9 +145,9 @@ inEveryWorld("holding", (world) => {
       const limiter = world.open({ api: { limits: [limitOf(10)] } });
       const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1m" });
 
-      await world.pass(10 * 86_400_000);
+      await world.pass(10 * DAY_MS);
 
-      assert.equal((await limiter.settle(reservation, 1_000_000)).settled, false);
+      assert.equal((await limiter.settle(reservation, HUGE_COST)).settled, false);
       assert.equal((await limiter.settle(reservation, 0)).settled, false);
       const { allowed, remaining } = await limiter.check({ ...request, cost: 4 });
       assert.equal(allowed, true);
@@ -139,21 +156,25 @@ inEveryWorld("holding", (world) => {
   }
 
   test("trap 17: a permit that expired during a partition blocks nobody, nor does its holder afterwards", async () => {
-    let lost = false;
+    let isLosingAnswers = false;
     const policies = { job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } };
-    const limiter = world.openLossy(policies, () => lost);
-    const [first, second] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
+    const limiter = world.openLossy(policies, () => isLosingAnswers);
+    const [firstPermit, secondPermit] = await Promise.all([
+      limiter.reserve(job),
+      limiter.reserve(job),
+    ]);
 
-    // Only the responses are lost: the first holder's calls arrive.
-    lost = true;
+    // The first holder keeps extending and reserving. Its calls arrive, but it gets no responses.
+    isLosingAnswers = true;
     for (let time = 0; time < 100; time += 1) {
-      await assert.rejects(limiter.extend(first), { transient: true });
+      await assert.rejects(limiter.extend(firstPermit), { transient: true });
       await assert.rejects(limiter.reserve(job, { id: `${time}` }), { transient: true });
     }
-    lost = false;
+    isLosingAnswers = false;
 
+    // At 30 s the first permit is extended until 90 s. The second still ends at 60 s.
     await world.pass(30_000);
-    assert.equal(await limiter.extend(first), true);
+    assert.equal(await limiter.extend(firstPermit), true);
 
     await world.pass(30_000);
     const other = await limiter.reserve(job);
@@ -162,10 +183,11 @@ inEveryWorld("holding", (world) => {
     assert.equal(denied.allowed, false);
     assert.equal((await limiter.peek(job)).retryAfterMs, 30_000, "one ttl, from then");
 
+    // At 90 s the first permit ends too.
     await world.pass(30_000);
     assert.equal((await limiter.reserve(job)).allowed, true);
 
-    for (const permit of [first, second]) {
+    for (const permit of [firstPermit, secondPermit]) {
       assert.equal(await limiter.extend(permit), false);
       assert.equal((await limiter.settle(permit)).settled, false);
     }
@@ -173,15 +195,20 @@ inEveryWorld("holding", (world) => {
   });
 });
 
-const CLOCK_STEPS_MS = [-5_000, -3_600_000, 5_000, 61_000];
+const CLOCK_STEPS_MS = [-5_000, -HOUR_MS, 5_000, 61_000];
 
-/** The units left of 10, after 6 were reserved, the clock took each of these steps, and 4 were given back. */
+/**
+ * Of 10 units, 6 are reserved. The clock then steps, and 4 are given back, by a settlement or by a refund. Each list
+ * has the units left for each of CLOCK_STEPS_MS. Without a step, that would be 8.
+ */
 const LEFT_AFTER_STEPS = [
+  // A token takes 6 s, so 5 s back cost one. A long step back empties the bucket, and leaves only the 4.
   { name: "token-bucket", bySettling: [7, 4, 8, 10], byRefund: [7, 4, 8, 10] },
   { name: "fixed-window", bySettling: [8, 8, 8, 10], byRefund: [8, 8, 8, 10] },
   { name: "sliding-window", bySettling: [8, 8, 8, 9], byRefund: [8, 8, 8, 9] },
   // After the step all entries carry the clock's new time, so those of the reservation cannot be identified.
   { name: "sliding-log", bySettling: [8, 4, 8, 10], byRefund: [8, 8, 8, 10] },
+  // A slot in a queue is not given back, so each result but the last is 4 below that of the token bucket.
   { name: "leaky-bucket", bySettling: [3, 0, 4, 10], byRefund: [3, 0, 4, 10] },
   { name: "calendar-window", bySettling: [8, 8, 8, 8], byRefund: [8, 8, 8, 8] },
 ];
@@ -189,13 +216,13 @@ const LEFT_AFTER_STEPS = [
 inEveryWorld("holding over a stepped clock", (world) => {
   for (const { name, bySettling, byRefund } of LEFT_AFTER_STEPS) {
     test(`trap 15: a clock step between taking and giving back fills no limit above its maximum: ${name}`, async () => {
-      const { limitOf } = ALGORITHMS.find((one) => one.name === name)!;
-      // A smaller sliding window would be a log.
-      const more = name === "sliding-window" ? 20 : 0;
+      const { limitOf } = ALGORITHMS.find((algorithm) => algorithm.name === name)!;
+      // A sliding window of up to 20 units is kept as a log. So it gets 20 more, which the result leaves out.
+      const extraUnits = name === "sliding-window" ? 20 : 0;
 
       for (const [index, stepMs] of CLOCK_STEPS_MS.entries()) {
         for (const isSettled of [true, false]) {
-          const limiter = world.open({ api: { limits: [limitOf(10 + more)] } });
+          const limiter = world.open({ api: { limits: [limitOf(10 + extraUnits)] } });
           await world.pass(30_000);
           const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "10m" });
 
@@ -206,7 +233,7 @@ inEveryWorld("holding over a stepped clock", (world) => {
 
           const expected = isSettled ? bySettling : byRefund;
           assert.equal(
-            remaining - more,
+            remaining - extraUnits,
             expected[index],
             `${isSettled ? "settled" : "refunded"} after ${stepMs} ms`,
           );
@@ -222,45 +249,49 @@ inEveryWorld("holding over a stepped clock", (world) => {
   test("trap 15: reservations and ids expire by the clock, also after it was set", async () => {
     const limiter = world.open({ api: { limits: [fixedWindow({ limit: 10, window: "1d" })] } });
     const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
-    const named = { ...request, cost: 1, id: "r" };
+    const withId = { ...request, cost: 1, id: "r" };
+    // Of 10 units, the reservation takes 2 and the request with an id 1. An id is remembered for a minute.
     const early = await limiter.reserve({ ...request, cost: 2 }, { ttl: "1m" });
-    await limiter.check(...splitId(named));
+    await limiter.check(...splitId(withId));
 
-    await world.pass(-3_600_000);
-    await limiter.check(...splitId(named));
+    await world.pass(-HOUR_MS);
+    await limiter.check(...splitId(withId));
     assert.equal(await left(), 7, "after a step back it is still the same request");
 
-    await world.pass(3_600_000 + 59_999);
+    await world.pass(HOUR_MS + MINUTE_MS - 1);
     assert.equal((await limiter.settle(early, 1)).settled, true, "in its last millisecond");
-    await limiter.check(...splitId(named));
-    assert.equal(await left(), 8);
+    await limiter.check(...splitId(withId));
+    assert.equal(await left(), 8, "the settlement gave 1 back, and the id is still known");
 
     const late = await limiter.reserve({ ...request, cost: 2 }, { ttl: "1m" });
-    await world.pass(60_000);
+    await world.pass(MINUTE_MS);
     assert.equal((await limiter.settle(late, 0)).settled, false, "stepped over its end");
-    await limiter.check(...splitId(named));
-    assert.equal(await left(), 5, "the id expired, so it is a new request");
+    await limiter.check(...splitId(withId));
+    assert.equal(await left(), 8 - 2 - 1, "the id expired, so it is a new request");
   });
 
   test("trap 15: a permit can be released and extended after a clock step, unless its ttl ended", async () => {
     for (const { stepMs, isHeld } of [
       { stepMs: -1, isHeld: true },
-      { stepMs: -3_600_000, isHeld: true },
-      { stepMs: 59_999, isHeld: true },
-      { stepMs: 60_000, isHeld: false },
+      { stepMs: -HOUR_MS, isHeld: true },
+      { stepMs: MINUTE_MS - 1, isHeld: true },
+      { stepMs: MINUTE_MS, isHeld: false },
     ]) {
       const limiter = world.open({ job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } });
-      const [first, second] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
+      const [firstPermit, secondPermit] = await Promise.all([
+        limiter.reserve(job),
+        limiter.reserve(job),
+      ]);
 
       await world.pass(stepMs);
-      assert.equal(await limiter.extend(first), isHeld, `${stepMs} ms`);
-      assert.equal((await limiter.settle(second)).settled, isHeld, `${stepMs} ms`);
+      assert.equal(await limiter.extend(firstPermit), isHeld, `${stepMs} ms`);
+      assert.equal((await limiter.settle(secondPermit)).settled, isHeld, `${stepMs} ms`);
 
-      await world.pass(59_999);
+      await world.pass(MINUTE_MS - 1);
       assert.equal((await limiter.peek(job)).remaining, isHeld ? 1 : 2, "one ttl from then");
       await world.pass(1);
       assert.equal((await limiter.peek(job)).remaining, 2);
-      await world.pass(-stepMs - 60_000);
+      await world.pass(-stepMs - MINUTE_MS);
     }
   });
 });
@@ -273,7 +304,7 @@ inEveryWorld("more permits than the script reads at once", (world) => {
       await world.pass(10);
     }
 
-    // The 35th permit was taken 60 ms ago.
-    assert.equal((await limiter.reserve({ ...job, cost: 35 })).retryAfterMs, 940);
+    // The 35th permit was taken 60 ms ago, and lasts a second.
+    assert.equal((await limiter.reserve({ ...job, cost: 35 })).retryAfterMs, 1_000 - 60);
   });
 });

@@ -1,5 +1,8 @@
 // Traps of a connection that must be replaced although Redis works: after a failover, an idle timeout, or a pause of
-// the process. Also a Cluster slot that stays in migration.
+// the process. The last test is about a Cluster slot that stays in migration.
+//
+// A trap is a mistake that other rate limiters have made; test/README.md lists them by number. The tests use real
+// servers, and a limit of 100 units that never refills. Timeouts are extended, so a busy machine causes no failure.
 // Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
@@ -7,7 +10,7 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { Cluster, Redis } from "ioredis";
 import { createClient } from "redis";
-import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
+import { createLimiter, fixedWindow, type Store, slidingLog, type Warning } from "tidegate";
 import { unwrapStore } from "tidegate/internal/service";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
@@ -31,6 +34,9 @@ import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { blockProcess } from "../store-faults/busy-start.ts";
 
 beforeAll(extendTimeouts);
+
+/** How often the store pings a Sentinel, and how long it waits for each answer. */
+const HEARTBEAT_MS = 15_000;
 
 const request = { policy: "api", key: "a" };
 
@@ -62,6 +68,7 @@ function open(context: TestContext, options: RedisStoreOptions) {
 
 /** Stops this process for a second, and until the servers have closed its connections. */
 function freezeAndLoseConnections(servers: readonly RedisServer[]): void {
+  // Another process closes them, because this one must not run its event loop meanwhile.
   const program = `for (const port of [${servers.map(({ port }) => port)}])
     net.connect(port, "127.0.0.1").end("CLIENT KILL TYPE normal\\r\\n").resume();`;
   execFileSync(process.execPath, ["--eval", program]);
@@ -70,6 +77,26 @@ function freezeAndLoseConnections(servers: readonly RedisServer[]): void {
 
 /** Closes the connections of all other clients, as `timeout` does. */
 const closeOthers = ({ client }: RedisServer) => client.call("CLIENT", "KILL", "TYPE", "normal");
+
+/** Returns the promise that the checks of a store wait for while it connects, or undefined if they do not wait. */
+function pendingConnection(store: Store) {
+  return (unwrapStore(store) as SharedTestStore).remote.connecting();
+}
+
+async function assertHasSubscriber({ client }: Pick<RedisServer, "client">): Promise<void> {
+  assert.match(String(await client.call("CLIENT", "LIST")), / sub=1 /);
+}
+
+/** Begins to move a slot to the next node, and never finishes. Each of three nodes has a third of the 16,384 slots. */
+async function beginMigration(nodes: readonly RedisServer[], slot: number): Promise<void> {
+  const owner = Math.floor((3 * slot) / 16_384);
+  const from = nodes[owner]!.client;
+  const to = nodes[(owner + 1) % 3]!.client;
+  const fromId = String(await from.call("CLUSTER", "MYID"));
+  await to.call("CLUSTER", "SETSLOT", slot, "IMPORTING", fromId);
+  const toId = String(await to.call("CLUSTER", "MYID"));
+  await from.call("CLUSTER", "SETSLOT", slot, "MIGRATING", toId);
+}
 
 describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
   test("trap 37: a process that wakes counts its first check, with every client", {
@@ -80,7 +107,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     const redis = await createClient({ url: server.url })
       .on("error", () => {})
       .connect();
-    const all = [
+    const limiters = [
       { url: server.url },
       { url: cluster.url },
       { client: ioredis },
@@ -94,15 +121,15 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
 
     for (const remaining of [99, 98, 97]) {
       // In the Cluster, these keys are on different nodes.
-      const answers = await Promise.all(all.flatMap(({ check }) => [..."abcd"].map(check)));
-      assert.deepEqual(answers, new Array(4 * all.length).fill(`store ${remaining}`));
+      const answers = await Promise.all(limiters.flatMap(({ check }) => [..."abcd"].map(check)));
+      assert.deepEqual(answers, new Array(4 * limiters.length).fill(`store ${remaining}`));
 
       const isLastRound = remaining === 97;
       if (!isLastRound) freezeAndLoseConnections([server, ...cluster.nodes]);
     }
 
     assert.deepEqual(
-      all.flatMap(({ warnings }) => warnings),
+      limiters.flatMap(({ warnings }) => warnings),
       [],
     );
   });
@@ -118,7 +145,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
 
     await Promise.all([once(client, "reconnecting"), closeOthers(server)]);
 
-    assert.equal((unwrapStore(store) as SharedTestStore).remote.connecting(), undefined);
+    assert.equal(pendingConnection(store), undefined);
   });
 
   test("checks wait for one attempt of an application's Cluster", async (context) => {
@@ -137,13 +164,14 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     context.onTestFinished(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
 
-    const lost = new Promise((resolve) => client.once("reconnecting", resolve));
-    const waited = lost
-      .then(() => (unwrapStore(store) as SharedTestStore).remote.connecting())
+    const firstRetry = new Promise((resolve) => client.once("reconnecting", resolve));
+    const attemptsWhenChecksResume = firstRetry
+      .then(() => pendingConnection(store))
       .then(() => attempts);
     await cluster.stop();
 
-    assert.equal(await waited, 2);
+    // The first retry is planned when the connection is lost, and the second when that attempt has failed.
+    assert.equal(await attemptsWhenChecksResume, 2);
   });
 });
 
@@ -153,8 +181,10 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     context.onTestFinished(stop);
     const { check, warnings } = open(context, { url });
     assert.equal(await check(), "store 99");
+
+    // Wait until the store listens for failovers, and the replica has the count.
     await eventually(async () => {
-      assert.match(String(await sentinel.client.call("CLIENT", "LIST")), / sub=1 /);
+      await assertHasSubscriber(sentinel);
       assert.equal((await replica.client.keys("*{api:a}")).length, 1);
     });
 
@@ -164,6 +194,8 @@ describe("Sentinels", { skip: withoutRedis }, () => {
 
     await eventually(() => assert.equal(warnings[0]?.code, "TIDEGATE_REDIS_FAILOVER"));
     assert.match(warnings[0]!.message, new RegExp(`:${master.port} to 127.0.0.1:${replica.port}`));
+
+    // The old count goes on, and a new key is written only to the new primary.
     assert.equal(await check(), "store 98");
     assert.equal(await check("b"), "store 99");
     const counts = [master, replica].map(async ({ client }) => (await client.keys("*:b}")).length);
@@ -172,8 +204,8 @@ describe("Sentinels", { skip: withoutRedis }, () => {
 
     // A client that may not subscribe would miss the next failover, and says so.
     await sentinel.client.call("ACL", "SETUSER", "default", "-subscribe");
-    const refused = open(context, { url });
-    await eventually(() => assert.match(refused.warnings[0]!.message, /\+subscribe/));
+    const withoutSubscription = open(context, { url });
+    await eventually(() => assert.match(withoutSubscription.warnings[0]!.message, /\+subscribe/));
   });
 
   test("trap 51: a silent subscription is replaced within 30 s, with a warning", async (context) => {
@@ -190,29 +222,28 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     context.onTestFinished(
       followSentinels(client, address, timer, ({ message }) => warnings.push(message)),
     );
-    const isSubscribed = async () =>
-      assert.match(String(await server.client.call("CLIENT", "LIST")), / sub=1 /);
-    await eventually(isSubscribed);
+    await eventually(() => assertHasSubscriber(server));
 
     // While its pings are answered, the subscription stays.
     for (const _ of [1, 2, 3]) {
       const ping = vi.spyOn(Redis.prototype, "ping");
-      await timer.advanceMs(15_000);
+      await timer.advanceMs(HEARTBEAT_MS);
       await ping.mock.results[0]!.value;
       ping.mockRestore();
     }
     assert.equal(proxy.accepted, 1);
     assert.deepEqual(warnings, []);
 
+    // The next ping is sent after one heartbeat, and times out after another.
     await proxy.turn({ kind: "drop", percent: 100 });
-    await timer.advanceMs(30_000);
+    await timer.advanceMs(2 * HEARTBEAT_MS);
     assert.match(warnings.join(), /^No Sentinel has answered.*may be stale/);
-    await timer.advanceMs(15_000);
+    await timer.advanceMs(HEARTBEAT_MS);
     assert.equal(warnings.length, 1);
 
     await proxy.turn({ kind: "pass" });
     await eventually(() => assert.equal(proxy.accepted, 2));
-    await eventually(isSubscribed);
+    await eventually(() => assertHasSubscriber(server));
   });
 
   test("trap 36: an ioredis client that would miss a failover causes a warning", (context) => {
@@ -235,15 +266,7 @@ test("a slot that stays in migration is the reason in the log", {
   context.onTestFinished(() => cluster.stop());
   const { limiter, warnings } = open(context, { url: cluster.url });
 
-  // Begin to move the key's slot to the next node. Each of the three nodes has a third of the 16,384 slots.
-  const slot = slotOf(redisKey("tidegate", "log", "a"));
-  const owner = Math.floor((3 * slot) / 16_384);
-  const from = cluster.nodes[owner]!.client;
-  const to = cluster.nodes[(owner + 1) % 3]!.client;
-  const fromId = String(await from.call("CLUSTER", "MYID"));
-  await to.call("CLUSTER", "SETSLOT", slot, "IMPORTING", fromId);
-  const toId = String(await to.call("CLUSTER", "MYID"));
-  await from.call("CLUSTER", "SETSLOT", slot, "MIGRATING", toId);
+  await beginMigration(cluster.nodes, slotOf(redisKey("tidegate", "log", "a")));
 
   const decision = await limiter.check({ policy: "log", key: "a" });
 

@@ -1,5 +1,8 @@
-// Limiters in memory and on a real Redis, both on a manual clock. The simulator has no real Redis, and these tests need
-// to choose calls and instants.
+// Runs the same tests on a limiter in memory and on a real Redis.
+//
+// A world is one of these stores with a manual clock, so a test chooses the instant of each call. Each limiter that it
+// opens starts without counts, but all tests of a suite share the clock. No failure policy guards the store, so its
+// errors reach the caller.
 
 import {
   calendarWindow,
@@ -54,7 +57,7 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
   describe(`${name}, in Redis`, { skip: withoutRedis }, () => {
     const clock = createServerClock();
     let server: RedisServer;
-    let opened = 0;
+    let storesOpened = 0;
     beforeAll(async () => {
       server = await startRedis();
       await setRedisClock(server, clock.now());
@@ -62,13 +65,14 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
     afterAll(() => server.stop());
 
     const createStore = () => {
-      opened += 1;
-      return bareStore(openManualRedis(server, clock, `world${opened}`));
+      storesOpened += 1;
+      // A prefix of its own keeps each limiter apart from the earlier ones.
+      return bareStore(openManualRedis(server, clock, `world${storesOpened}`));
     };
-    const passTimeOn = async () => {
+    const syncRedisClock = async () => {
       await setRedisClock(server, clock.now());
     };
-    tests(worldOf(clock, createStore, passTimeOn));
+    tests(worldOf(clock, createStore, syncRedisClock));
   });
 }
 
@@ -100,9 +104,10 @@ export function worldOf(
 /** Wraps a store so that its calls take effect but their responses can be lost. */
 function loseAnswers(store: StoreProtocol, isLost: () => boolean): StoreProtocol {
   const lossy = async <T>(answer: T | Promise<T>): Promise<T> => {
-    const lost = isLost();
+    const isAnswerLost = isLost();
     const value = await answer;
-    if (lost) throw new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: lost on the way");
+    if (isAnswerLost)
+      throw new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: lost on the way");
     return value;
   };
   return asShared<StandIn>({
@@ -124,7 +129,7 @@ interface Algorithm {
   readonly overMs: number;
 }
 
-/** All algorithms but that of permits. */
+/** All algorithms except `concurrency`. Each allows `limit` units a minute, but the calendar window that many a day. */
 export const ALGORITHMS: readonly Algorithm[] = [
   {
     name: "token-bucket",
@@ -139,11 +144,13 @@ export const ALGORITHMS: readonly Algorithm[] = [
   {
     name: "sliding-window",
     limitOf: (limit) => slidingWindow({ limit, window: "1m" }),
+    // The units of one window still weigh on the next.
     overMs: 120_000,
   },
   { name: "sliding-log", limitOf: (limit) => slidingLog({ limit, window: "1m" }), overMs: 60_000 },
   {
     name: "leaky-bucket",
+    // One request passes at once, and the others queue.
     limitOf: (limit) => leakyBucket({ rate: `${limit}/m`, queue: limit - 1 }),
     overMs: 60_000,
   },

@@ -1,4 +1,8 @@
-// The addresses that clients/cases.yaml names: real services, and programs that stand in their way.
+// The addresses that clients/cases.yaml names, and the actions with which a case disturbs them.
+//
+// An address is a real service, a real proxy in front of one, or an obstacle in this process. An obstacle is either a
+// faulty proxy, which records what passes it, or a "stranger": a foreign program that a client must not mistake for
+// the service.
 
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -19,9 +23,22 @@ import { startProxies } from "./proxies.ts";
 
 export const TLS_FILES = `${ROOT}test/fixtures/tls/`;
 
+/** What a faulty proxy has seen. A probe is a batch without calls, and a reset is a client that hangs up. */
 interface ProxyEvent {
   readonly path: string;
   readonly kind: "call" | "probe" | "reset";
+}
+
+/** The switches and records that all faulty proxies share. */
+interface ProxyState {
+  /** If false, calls reach the service, but their answers are lost. */
+  isConnected: boolean;
+  /** Each call is dropped with its connection. */
+  isCut: boolean;
+  /** Each call is dropped, but its connection stays open and silent. */
+  isHung: boolean;
+  bodies: string[];
+  events: ProxyEvent[];
 }
 
 /**
@@ -54,10 +71,13 @@ export async function startAddresses(settings: { policies: object; access: objec
   }
 
   const actions: Record<string, () => unknown> = {
+    // On the service
     freeze: () => process.kill(service.pid, "SIGSTOP"),
     thaw: () => process.kill(service.pid, "SIGCONT"),
     kill: () => service.stop(),
     start: async () => (service = await restartTidegate(yaml, service.httpPort)),
+
+    // On the faulty proxies
     disconnect: () => (proxy.isConnected = false),
     cut: () => (proxy.isCut = true),
     hang() {
@@ -101,25 +121,23 @@ async function startSecure(policies: object) {
 
 /** The listeners that stand in a client's way: faulty proxies in front of `service`, and foreign programs. */
 function createObstacles(service: string) {
-  /**
-   * The state of the address `counted`. Without `isConnected`, it loses the answers. With `isCut` it drops each call
-   * and its connection, and with `isHung` it keeps the connection and stays silent.
-   */
-  const proxy = {
+  const proxy: ProxyState = {
     isConnected: true,
     isCut: false,
     isHung: false,
-    bodies: [] as string[],
-    events: [] as ProxyEvent[],
+    bodies: [],
+    events: [],
   };
   const gatheredPaths = new Map<string, GatheredPath>();
 
+  /** Each client calls a path of its own, so their calls are gathered separately. */
   function gatheredPathOf(path: string): GatheredPath {
     const gatheredPath = gatheredPaths.get(path) ?? new GatheredPath();
     gatheredPaths.set(path, gatheredPath);
     return gatheredPath;
   }
 
+  /** Creates a faulty proxy. A lossy one loses every answer, and a gathering one holds calls back so they overlap. */
   const forward =
     ({ isLossy = false, delayMs = 0, isGathering = false } = {}): RequestListener =>
     async (request, response) => {
@@ -158,6 +176,14 @@ function createObstacles(service: string) {
     lossy: forward({ isLossy: true }),
     slow: forward({ delayMs: 100 }),
     gathering: forward({ isGathering: true }),
+    ...createStrangers(service),
+  };
+  return { listeners, proxy, gatheredPathOf };
+}
+
+/** Programs that answer in place of the service. */
+function createStrangers(service: string): Record<string, RequestListener> {
+  return {
     "stranger-200": (_request, response) => response.end('{"allowed":true}'),
     "stranger-401": (_request, response) => response.writeHead(401).end(),
     "stranger-404": (_request, response) => response.writeHead(404).end("<h1>Not found</h1>"),
@@ -173,5 +199,4 @@ function createObstacles(service: string) {
       }
     },
   };
-  return { listeners, proxy, gatheredPathOf };
 }

@@ -1,4 +1,8 @@
-// Runs clients/cases.yaml with every client. All clients take each step together, so the service fails only once.
+// Runs the cases of clients/cases.yaml with every client, so that all languages behave alike.
+//
+// A case is a list of steps, each with its expected result. Most steps go to the client's driver, a program that makes
+// the call and prints its result. All clients take each step together, so a case stops or freezes the service only
+// once. The steps run in `beforeAll`, and the test of a client only reports its first failure.
 
 import assert from "node:assert/strict";
 import { hash, randomUUID } from "node:crypto";
@@ -21,13 +25,14 @@ interface Step extends Fields {
 }
 
 /** One client in one case. */
-interface Run {
+interface ClientRun {
   readonly driver: Driver;
   /** The default key: the name of the case. */
   readonly key: string;
   readonly startedMs: number;
   /** Its own path at the addresses `counted` and `gathering`. A probe has no policy that would show its sender. */
   readonly path: string;
+  /** The port of its application, after the step `serve`. */
   port?: number;
   /** The names of the jobs of the last step `scheduleMany`. */
   jobs?: string[];
@@ -48,6 +53,7 @@ afterAll(() => {
 const policies = drivers.flatMap((driver) =>
   Object.entries(table.policies).map(([name, policy]) => [`${driver.name}.${name}`, policy]),
 );
+// The name of a caller is also its token.
 const callers = Object.entries(table.callers).map(([token, permissions]) => [
   token,
   { tokenHash: `sha256:${hash("sha256", token)}`, permissions },
@@ -60,31 +66,30 @@ afterAll(() => addresses.close());
 
 for (const [name, steps] of Object.entries(table.cases)) {
   describe(name, () => {
-    let runs: Run[];
+    let clients: ClientRun[];
 
     beforeAll(async () => {
-      Object.assign(addresses.proxy, {
-        isConnected: true,
-        isCut: false,
-        isHung: false,
-        bodies: [],
-      });
+      resetProxy();
 
       const startedMs = performance.now();
-      runs = drivers.map(
-        (driver): Run => ({ driver, key: name, startedMs, path: `/${randomUUID()}` }),
+      clients = drivers.map(
+        (driver): ClientRun => ({ driver, key: name, startedMs, path: `/${randomUUID()}` }),
       );
 
       for (const step of steps) {
         if (typeof step.service === "string") await changeService(step.service);
-        else await takeWithAllClients(runs, step);
+        else await takeWithAllClients(clients, step);
       }
     });
 
     for (const [index, driver] of drivers.entries()) {
-      test(driver.name, () => assert.ifError(runs[index]!.failure));
+      test(driver.name, () => assert.ifError(clients[index]!.failure));
     }
   });
+}
+
+function resetProxy(): void {
+  Object.assign(addresses.proxy, { isConnected: true, isCut: false, isHung: false, bodies: [] });
 }
 
 async function changeService(action: string): Promise<void> {
@@ -93,21 +98,21 @@ async function changeService(action: string): Promise<void> {
 }
 
 /** A client that has failed takes no further steps of its case. */
-async function takeWithAllClients(runs: readonly Run[], step: Step): Promise<void> {
-  const remaining = runs.filter((run) => run.failure === undefined);
+async function takeWithAllClients(clients: readonly ClientRun[], step: Step): Promise<void> {
+  const remaining = clients.filter((client) => client.failure === undefined);
   if (step.burst) {
     // One at a time: the bursts of the others could keep the service from answering a client, which is an outage.
-    for (const run of remaining) await attempt(run, step);
+    for (const client of remaining) await takeAndCheck(client, step);
   } else {
-    await Promise.all(remaining.map((run) => attempt(run, step)));
+    await Promise.all(remaining.map((client) => takeAndCheck(client, step)));
   }
 }
 
 /** Takes a step and checks its result. A failure is kept for the test of that client. */
-async function attempt(run: Run, step: Step): Promise<void> {
+async function takeAndCheck(client: ClientRun, step: Step): Promise<void> {
   const repeat = async () => {
     for (let count = 0; count < (step.times ?? 1); count += 1) {
-      const result = await take(run, step);
+      const result = await takeStep(client, step);
       assertHas(result, { error: null, ...step.expect }, JSON.stringify(result).slice(0, 1_000));
     }
   };
@@ -115,98 +120,104 @@ async function attempt(run: Run, step: Step): Promise<void> {
   try {
     await (step.eventually ? eventually(repeat) : repeat());
   } catch (error) {
-    run.failure = new Error(`${JSON.stringify(step)}\n${error}`);
+    client.failure = new Error(`${JSON.stringify(step)}\n${error}`);
   }
 }
 
 /** Takes one step. Those that are not named here go to the driver. */
-async function take(run: Run, step: Step): Promise<Fields> {
-  const [name, given] = Object.entries(step)[0] as [string, Fields];
+async function takeStep(client: ClientRun, step: Step): Promise<Fields> {
+  const [name, fields] = Object.entries(step)[0] as [string, Fields];
   switch (name) {
     case "open":
-      return run.driver.ask(name, optionsOf(run, given));
+      return client.driver.ask(name, optionsOf(client, fields));
     case "get":
-      return request(run, given);
+      return getFromApplication(client, fields);
     case "scheduleMany": {
-      const scheduling = scheduleMany(run, given);
-      gatheredPathOf(run).blockUntil(scheduling);
+      const scheduling = scheduleMany(client, fields);
+      gatheredPathOf(client).blockUntil(scheduling);
       return scheduling;
     }
     case "outcomes":
-      return countOutcomes(run);
+      return countOutcomes(client);
     case "inFlight":
-      return assertCallsInFlight(run, given);
+      return assertCallsInFlight(client, fields);
     case "keys":
-      return assertKeys(run, given);
+      return assertKeys(client, fields);
     case "calls":
-      return assertRequestCount(run, given);
+      return assertRequestCount(client, fields);
     case "seen":
-      return eventsSeenByProxy(run);
+      return eventsSeenByProxy(client);
     case "sent":
-      return lastCallSent(run, given);
+      return lastCallSent(client, fields);
     default:
-      return askDriver(run, name, given, step.repeatKey);
+      return askDriver(client, name, fields, step.repeatKey);
   }
 }
 
 /** Passes a step on with the client's own copies of the policies, and with the default key. */
-async function askDriver(run: Run, name: string, given: Fields, repeatKey = 1): Promise<Fields> {
-  const { driver } = run;
+async function askDriver(
+  client: ClientRun,
+  name: string,
+  fields: Fields,
+  repeatKey = 1,
+): Promise<Fields> {
+  const { driver } = client;
   const isServe = name === "serve";
-  const complete = (one: Fields): Fields => ({
-    ...one,
-    policy: one.policy && `${driver.name}.${one.policy}`,
-    inner: one.inner && `${driver.name}.${one.inner}`,
-    requests: (one.requests as Fields[] | undefined)?.map(complete),
-    key: one.policy && !isServe ? String(one.key ?? run.key).repeat(repeatKey) : undefined,
+  const qualify = (part: Fields): Fields => ({
+    ...part,
+    policy: part.policy && `${driver.name}.${part.policy}`,
+    inner: part.inner && `${driver.name}.${part.inner}`,
+    requests: (part.requests as Fields[] | undefined)?.map(qualify),
+    key: part.policy && !isServe ? String(part.key ?? client.key).repeat(repeatKey) : undefined,
   });
 
-  const result = await driver.ask(name, complete(given));
-  if (isServe) run.port = Number(result.port);
+  const result = await driver.ask(name, qualify(fields));
+  if (isServe) client.port = Number(result.port);
   return result;
 }
 
-function gatheredPathOf(run: Run) {
-  return addresses.gatheredPathOf(`${run.path}/v1/batch`);
+function gatheredPathOf(client: ClientRun) {
+  return addresses.gatheredPathOf(`${client.path}/v1/batch`);
 }
 
 /** The requests that passed the proxy and name a policy of this client. */
-function bodiesSentBy({ driver }: Run): string[] {
+function bodiesSentBy({ driver }: ClientRun): string[] {
   return addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
 }
 
-function assertCallsInFlight(run: Run, { atLeast, atMost }: Fields): Fields {
-  const most = gatheredPathOf(run).mostInFlight;
+function assertCallsInFlight(client: ClientRun, { atLeast, atMost }: Fields): Fields {
+  const most = gatheredPathOf(client).mostInFlight;
   const isInRange = most >= Number(atLeast) && most <= Number(atMost ?? most);
   assert.ok(isInRange, `${most} calls were in flight at once`);
   return {};
 }
 
 /** The application responds with the key that it has counted. */
-async function assertKeys(run: Run, keyByForwardedFor: Fields): Promise<Fields> {
+async function assertKeys(client: ClientRun, keyByForwardedFor: Fields): Promise<Fields> {
   for (const [forwardedFor, key] of Object.entries(keyByForwardedFor)) {
-    const { body } = await request(run, { forwardedFor });
+    const { body } = await getFromApplication(client, { forwardedFor });
     assert.equal(body, key, forwardedFor);
   }
   return {};
 }
 
-function assertRequestCount(run: Run, { atMost, plusEachSecond }: Fields): Fields {
-  const count = bodiesSentBy(run).length;
-  const seconds = (performance.now() - run.startedMs) / 1_000;
+function assertRequestCount(client: ClientRun, { atMost, plusEachSecond }: Fields): Fields {
+  const count = bodiesSentBy(client).length;
+  const seconds = (performance.now() - client.startedMs) / 1_000;
   const max = Number(atMost) + Number(plusEachSecond) * seconds;
   assert.ok(count > 1 && count <= max, `${count} calls were sent`);
   return {};
 }
 
-function eventsSeenByProxy(run: Run): Fields {
-  const own = addresses.proxy.events.filter(({ path }) => path.startsWith(run.path));
-  return Object.fromEntries(own.map(({ kind }) => [kind, true]));
+/** Returns the kinds of events since the service last changed, such as `{ probe: true }`. */
+function eventsSeenByProxy(client: ClientRun): Fields {
+  const eventsOfClient = addresses.proxy.events.filter(({ path }) => path.startsWith(client.path));
+  return Object.fromEntries(eventsOfClient.map(({ kind }) => [kind, true]));
 }
 
 /** Returns the body of the last call of `method` that contains the text `having`. */
-function lastCallSent(run: Run, { method, having, atLeast }: Fields): Fields {
-  const calls = bodiesSentBy(run)
+function lastCallSent(client: ClientRun, { method, having, atLeast }: Fields): Fields {
+  const calls = bodiesSentBy(client)
     .flatMap((body) => JSON.parse(body).calls)
     .filter((call) => call.method === method)
     .filter((call) => JSON.stringify(call.body).includes(String(having ?? "")));
@@ -215,17 +226,17 @@ function lastCallSent(run: Run, { method, having, atLeast }: Fields): Fields {
 }
 
 /** Schedules jobs whose work ends at once. They take turns with the requests in `each`. */
-async function scheduleMany(run: Run, { count, each }: Fields): Promise<Fields> {
+async function scheduleMany(client: ClientRun, { count, each }: Fields): Promise<Fields> {
   const requests = each as Fields[];
-  run.jobs = Array.from({ length: Number(count) }, () => randomUUID());
-  for (const [index, job] of run.jobs.entries()) {
-    await take(run, { schedule: { job, ...requests[index % requests.length] } });
-    await take(run, { finish: { job } });
+  client.jobs = Array.from({ length: Number(count) }, () => randomUUID());
+  for (const [index, job] of client.jobs.entries()) {
+    await takeStep(client, { schedule: { job, ...requests[index % requests.length] } });
+    await takeStep(client, { finish: { job } });
   }
   return {};
 }
 
-async function countOutcomes({ driver, jobs = [] }: Run): Promise<Fields> {
+async function countOutcomes({ driver, jobs = [] }: ClientRun): Promise<Fields> {
   const results: Fields[] = [];
   for (const job of jobs) results.push(await driver.ask("job", { job }));
   return {
@@ -236,19 +247,20 @@ async function countOutcomes({ driver, jobs = [] }: Run): Promise<Fields> {
 
 /** By default a client calls the service, has all permissions, and has time for a busy machine. */
 function optionsOf(
-  run: Run,
+  client: ClientRun,
   { url = ["service"], token = "all-permissions", ...rest }: Fields,
 ): Fields {
+  // A case names its TLS files without their folder.
   for (const file of ["ca", "cert", "key"]) rest[file] &&= TLS_FILES + rest[file];
   const urls = (url as string[]).map(
-    (name) => addresses.urls[name] + (["counted", "gathering"].includes(name) ? run.path : ""),
+    (name) => addresses.urls[name] + (["counted", "gathering"].includes(name) ? client.path : ""),
   );
   return { url: urls, token: token ?? undefined, timeoutMs: 20_000, ...rest };
 }
 
 /** Returns the status, headers and body of a response of the application. */
-async function request(
-  { port }: Run,
+async function getFromApplication(
+  { port }: ClientRun,
   { path = "/", forwardedFor, accept = "*/*" }: Fields,
 ): Promise<Fields> {
   const forwarded = forwardedFor ? { "x-forwarded-for": forwardedFor as string } : {};
@@ -275,9 +287,8 @@ async function request(
  */
 function assertHas(actual: Fields, expected: Fields, message: string): void {
   for (const [field, wanted] of Object.entries(expected)) {
-    const value =
-      field.split(".").reduce<unknown>((one, name) => Object(one)[name], actual) ?? null;
-    if (typeof wanted === "string" && /^\/.*\/$/.test(wanted)) {
+    const value = readPath(actual, field);
+    if (isPattern(wanted)) {
       assert.match(String(value ?? ""), new RegExp(wanted.slice(1, -1)), `${field} in ${message}`);
     } else if (wanted instanceof Object) {
       assert.deepEqual(Object.keys(value ?? {}).sort(), Object.keys(wanted).sort(), message);
@@ -286,4 +297,13 @@ function assertHas(actual: Fields, expected: Fields, message: string): void {
       assert.equal(value, wanted, `${field} in ${message}`);
     }
   }
+}
+
+/** Reads a dotted path such as "limits.0.used". An absent field is null. */
+function readPath(fields: Fields, path: string): unknown {
+  return path.split(".").reduce<unknown>((parent, name) => Object(parent)[name], fields) ?? null;
+}
+
+function isPattern(wanted: unknown): wanted is `/${string}/` {
+  return typeof wanted === "string" && /^\/.*\/$/.test(wanted);
 }

@@ -1,4 +1,8 @@
-// Follows docs/recipes/celery.md with real workers, and interrupts their tasks.
+// Follows docs/recipes/celery.md with real workers of Celery and Dramatiq.
+//
+// The recipe's task `fetch` calls an API under the policy "crm", and pauses all workers after a 429. The test adds a
+// task `wait`, which it interrupts in several ways to see that its permit is released. The workers are slow to start,
+// so one test takes all steps in turn.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -19,11 +23,11 @@ const crm = { policy: "crm", key: "our-account" };
 const ATTEMPTS = 4;
 
 /** The second task of a key waits for an hour, and holds nothing meanwhile. */
-const HOURLY = `  hourly:
+const HOURLY_POLICY = `  hourly:
     limits: [{ algorithm: leaky-bucket, rate: 1/h, queue: 9 }, { algorithm: concurrency, limit: 1, ttl: 1h }]
 `;
 /** A task that works for an hour. It makes a folder when it starts, and another when it ends. */
-const WAIT = `
+const WAIT_TASK = `
 def wait(key):
     import crm, os, time
     os.mkdir(key)
@@ -34,7 +38,7 @@ def wait(key):
     finally:
         os.mkdir(key + " ended")
 `;
-/** Shortens the longest delay, and writes a line for each. */
+/** Replaces the cap of a task's delay by 0.2 s. Each delay also adds the path of its worker to the file "delays". */
 const SHORT_CAP = 'min(seconds, 0.2); print(__import__("sys").argv[0], file=open("delays", "a"))';
 
 interface Interruption {
@@ -63,19 +67,26 @@ async function runStep(name: string, step: () => Promise<void>): Promise<void> {
 }
 
 /** Writes the files of the page, and starts Redis, the service and both kinds of workers. */
-async function startWorkers(t: TestContext, terminal: Terminal, block: (text: string) => string) {
+async function startWorkers(
+  context: TestContext,
+  terminal: Terminal,
+  block: (text: string) => string,
+) {
   const redis = await startRedis();
-  t.onTestFinished(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   terminal.ports[6379] = redis.port;
 
   await terminal.run(`python3 -m pip install --quiet --target packages ${PACKAGES}`);
   await terminal.write(
     "tidegate.yaml",
-    block("policies:").replace("block]", "block, reset]") + HOURLY,
+    block("policies:").replace("block]", "block, reset]") + HOURLY_POLICY,
   );
   await terminal.write("crm.py", block("def call_crm").replace("min(seconds, 60)", SHORT_CAP));
-  await terminal.write("tasks.py", `${block("Celery(")}@app.task${WAIT}`);
-  await terminal.write("actors.py", `${block("RedisBroker")}@dramatiq.actor(max_retries=0)${WAIT}`);
+  await terminal.write("tasks.py", `${block("Celery(")}@app.task${WAIT_TASK}`);
+  await terminal.write(
+    "actors.py",
+    `${block("RedisBroker")}@dramatiq.actor(max_retries=0)${WAIT_TASK}`,
+  );
 
   await terminal.start("tidegate serve");
   await terminal.start(
@@ -83,20 +94,21 @@ async function startWorkers(t: TestContext, terminal: Terminal, block: (text: st
   );
 
   const client = createClient({ url: `http://127.0.0.1:${terminal.ports[8080]}`, timeout: "20s" });
-  t.onTestFinished(() => client.close());
-  const run = (code: string) => terminal.run(`${python} -c "import actors, crm, tasks; ${code}"`);
-  return { terminal, client, run };
+  context.onTestFinished(() => client.close());
+  const runPython = (code: string) =>
+    terminal.run(`${python} -c "import actors, crm, tasks; ${code}"`);
+  return { terminal, client, runPython };
 }
 
 /** The API accepts /ok. Any other path gets a 429, with that path as its Retry-After. */
-async function startApi(t: TestContext) {
+async function startApi(context: TestContext) {
   const calls: string[] = [];
   const api = createServer((request, response) => {
     const path = request.url!.slice(1);
     calls.push(path);
     response.writeHead(path === "ok" ? 200 : 429, { "retry-after": path }).end();
   }).listen(0, "127.0.0.1");
-  t.onTestFinished(() => {
+  context.onTestFinished(() => {
     api.close();
   });
 
@@ -104,65 +116,91 @@ async function startApi(t: TestContext) {
   return { calls, url: `http://127.0.0.1:${(api.address() as AddressInfo).port}` };
 }
 
+type Workers = Awaited<ReturnType<typeof startWorkers>>;
+type Api = Awaited<ReturnType<typeof startApi>>;
+
+/** Interrupts a task while it waits for its turn, or while it works. Either way, it must leave no permit behind. */
 async function assertPermitIsReleased(
-  { terminal, client, run }: Awaited<ReturnType<typeof startWorkers>>,
+  { terminal, client, runPython }: Workers,
   { start, interrupt }: Interruption,
-  state: string,
+  state: "waiting" | "working",
   key: string,
 ): Promise<void> {
   const request = { policy: "hourly", key };
-  const holds = (count: number) =>
+  const waitForHeldPermits = (count: number) =>
     eventually(async () => assert.equal((await client.usage(request)).limits[1]!.held, count));
 
+  // This check takes the free slot, so the task must wait for the next.
   if (state === "waiting") await client.check(request);
-  await Promise.all([run(`key = '${key}'; ${start}`), holds(state === "working" ? 1 : 0)]);
+  await Promise.all([
+    runPython(`key = '${key}'; ${start}`),
+    waitForHeldPermits(state === "working" ? 1 : 0),
+  ]);
   await eventually(() => terminal.run(`test -d '${key}'`));
 
-  if (interrupt) await run(`key = '${key}'; ${interrupt}`);
+  if (interrupt) await runPython(`key = '${key}'; ${interrupt}`);
   await eventually(() => terminal.run(`test -d '${key} ended'`));
 
-  await holds(0);
+  await waitForHeldPermits(0);
   const { limits } = await client.peek({ ...request, cost: 0 });
-  assert.equal(limits[0]!.remaining, 9, "one slot is taken");
+  assert.equal(
+    limits[0]!.remaining,
+    9,
+    "of 10 slots, only that of the check or of the working task is taken",
+  );
+}
+
+/** A task that always gets a 429 gives up. */
+async function assertTaskGivesUp({ runPython }: Workers, { calls, url }: Api): Promise<void> {
+  await runPython(`tasks.fetch.delay('${url}/0')`);
+  await eventually(() => assert.equal(calls.length, ATTEMPTS));
+}
+
+/** During a block, each task is delayed more often than its retries allow, and still runs afterwards. */
+async function assertTasksOutlastBlock(
+  { terminal, client, runPython }: Workers,
+  { calls, url }: Api,
+): Promise<void> {
+  await client.block(crm, "30d");
+  await runPython(`tasks.fetch.delay('${url}/ok'); actors.fetch.send('${url}/ok')`);
+  for (const name of ["celery", "dramatiq"]) {
+    await eventually(() => terminal.run(`test $(grep -c /${name}/ delays) -gt ${ATTEMPTS}`));
+  }
+  await client.unblock(crm);
+  await eventually(() => assert.deepEqual(calls.slice(ATTEMPTS), ["ok", "ok"]));
+}
+
+/** A pause lasts at most a minute, whatever Retry-After says. */
+async function assertPauseIsCapped({ client, runPython }: Workers, { url }: Api): Promise<void> {
+  await runPython(`actors.fetch.send('${url}/1800000000')`);
+  await eventually(async () => assert.equal((await client.peek(crm)).limitName, "blocked"));
+  assert.ok((await client.peek(crm)).retryAfterMs! <= 60_000);
+
+  // The page's function reads a Retry-After as seconds, from 1 to 60. An unreadable one counts as 1.
+  const headers = "'', '0', '2.5', 'soon', 'Fri, 01 Jan 2100 00:00:00 GMT'";
+  assert.equal(await runPython(`print(*map(crm.pause_of, [${headers}]))`), "1 1 2.5 1 60\n");
 }
 
 test(
   "workers pause after a 429, tasks outlast a long denial, and an interrupted task releases its permit",
   { tags: "release" },
-  (t) =>
+  (context) =>
     followPage("docs/recipes/celery.md", async (terminal, block) => {
-      const workers = await startWorkers(t, terminal, block);
-      const { client, run } = workers;
-      const { calls, url } = await startApi(t);
+      const workers = await startWorkers(context, terminal, block);
+      const api = await startApi(context);
 
-      // A task that always gets a 429 gives up.
-      await run(`tasks.fetch.delay('${url}/0')`);
-      await eventually(() => assert.equal(calls.length, ATTEMPTS));
+      await assertTaskGivesUp(workers, api);
 
       for (const [name, interruption] of Object.entries(INTERRUPTIONS)) {
-        for (const state of ["waiting", "working"]) {
+        for (const state of ["waiting", "working"] as const) {
           await runStep(`${name}, while ${state}`, () =>
             assertPermitIsReleased(workers, interruption, state, `${name} ${state}`),
           );
         }
       }
-      assert.equal(calls.length, ATTEMPTS);
+      assert.equal(api.calls.length, ATTEMPTS, "the first task has made no further call");
 
-      // During a block, each task returns more often than its retries allow.
-      await client.block(crm, "30d");
-      await run(`tasks.fetch.delay('${url}/ok'); actors.fetch.send('${url}/ok')`);
-      for (const name of ["celery", "dramatiq"]) {
-        await eventually(() => terminal.run(`test $(grep -c /${name}/ delays) -gt 4`));
-      }
-      await client.unblock(crm);
-      await eventually(() => assert.deepEqual(calls.slice(ATTEMPTS), ["ok", "ok"]));
-
-      // A pause lasts at most a minute, whatever Retry-After says.
-      await run(`actors.fetch.send('${url}/1800000000')`);
-      await eventually(async () => assert.equal((await client.peek(crm)).limitName, "blocked"));
-      assert.ok((await client.peek(crm)).retryAfterMs! <= 60_000);
-
-      const headers = "'', '0', '2.5', 'soon', 'Fri, 01 Jan 2100 00:00:00 GMT'";
-      assert.equal(await run(`print(*map(crm.pause_of, [${headers}]))`), "1 1 2.5 1 60\n");
+      await assertTasksOutlastBlock(workers, api);
+      await assertPauseIsCapped(workers, api);
     }),
 );

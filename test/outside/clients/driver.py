@@ -1,4 +1,9 @@
-"""The driver of clients/python for clients/cases.yaml: driver.py wsgi|asgi|fastapi. See clients/README.md."""
+"""Drives the Python client through the steps of clients/cases.yaml, which clients/README.md describes.
+
+It reads one step per line as JSON, and prints the result as a line. Its argument chooses what is tested: "wsgi" is
+the blocking Client with Flask, "asgi" the AsyncClient with its middleware, and "fastapi" the AsyncClient with its
+dependency. The parameters in camel case are the fields of a step.
+"""
 
 import asyncio
 import ctypes
@@ -27,23 +32,33 @@ from tidegate_client import AsyncClient, Client, Decision, TidegateError, asgi, 
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 
 KIND = sys.argv[1]
+IS_BLOCKING = KIND == "wsgi"
 
 
 async def result_of(value):
+    """Lets the same code call the blocking client and the asynchronous one."""
     return await value if inspect.isawaitable(value) else value
 
 
 def describe(value):
     """Returns a result as the service would write it: with names in camel case, and durations also in ms."""
     if isinstance(value, list):
-        return [describe(one) for one in value]
+        return [describe(item) for item in value]
     if not is_dataclass(value):
         return value.isoformat() if isinstance(value, datetime) else value
 
-    own = {name: one for name, one in vars(value).items() if not name.startswith("_")}
-    fields = {re.sub("_(.)", lambda match: match[1].upper(), name): describe(one) for name, one in own.items()}
-    times = {name: one for name, one in fields.items() if name == "delay" or name.endswith("After")}
-    return fields | {f"{name}Ms": one and round(one * 1000) for name, one in times.items()}
+    fields = {camel_case(name): describe(field) for name, field in vars(value).items() if not name.startswith("_")}
+    durations = {name: field for name, field in fields.items() if name == "delay" or name.endswith("After")}
+    return fields | {f"{name}Ms": seconds and round(seconds * 1000) for name, seconds in durations.items()}
+
+
+def camel_case(name):
+    return re.sub("_(.)", lambda match: match[1].upper(), name)
+
+
+def interrupt(thread):
+    """Raises CancelledError in another thread, in the way of Dramatiq's time limit."""
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident), ctypes.py_object(asyncio.CancelledError))
 
 
 class Driver(logging.Handler):
@@ -54,6 +69,7 @@ class Driver(logging.Handler):
 
     def __init__(self):
         super().__init__(logging.WARNING)
+        # The `with` blocks of reservations, which stay open until the next client is opened.
         self.blocks = AsyncExitStack()
         self.jobs = {}
 
@@ -71,7 +87,7 @@ class Driver(logging.Handler):
             context.load_cert_chain(files["cert"], files["key"])
 
         self.warnings = 0
-        self.client = (Client if KIND == "wsgi" else AsyncClient)(
+        self.client = (Client if IS_BLOCKING else AsyncClient)(
             url,
             token=token,
             ssl=context,
@@ -80,9 +96,9 @@ class Driver(logging.Handler):
             expected_clients=expectedClients,
         )
 
-    async def call(self, method, *given, requests=None, **request):
-        given = given if requests is None else [requests]
-        return describe(await result_of(getattr(self.client, method)(*given, **request)))
+    async def call(self, method, *arguments, requests=None, **request):
+        arguments = arguments if requests is None else [requests]
+        return describe(await result_of(getattr(self.client, method)(*arguments, **request)))
 
     async def do_usage(self, **request):
         return await self.call("usage_all" if "requests" in request else "usage", **request)
@@ -91,7 +107,7 @@ class Driver(logging.Handler):
         await self.call("block", seconds=durationMs / 1000, **request)
 
     async def do_reserve(self, ttlMs=None, requests=None, policy=None, **request):
-        enter = self.blocks.enter_context if KIND == "wsgi" else self.blocks.enter_async_context
+        enter = self.blocks.enter_context if IS_BLOCKING else self.blocks.enter_async_context
         block = self.client.reserve(requests or policy, **request, ttl=ttlMs and ttlMs / 1000)
         self.reservation = await result_of(enter(block))
         return describe(self.reservation)
@@ -103,36 +119,35 @@ class Driver(logging.Handler):
         return {"extended": await self.call("extend", self.reservation)}
 
     async def do_schedule(self, job, maxWaitMs=math.inf, ttlMs=None, requests=None, policy=None, **request):
+        """Starts a job in the background. Once it has its turn, it works until the step `finish` or `cancel`."""
         ttl = ttlMs and ttlMs / 1000
         block = self.client.schedule(requests or policy, **request, max_wait=maxWaitMs / 1000, ttl=ttl)
-        own = self.jobs[job] = {"finished": threading.Event() if KIND == "wsgi" else asyncio.Event()}
+        state = self.jobs[job] = {"finished": threading.Event() if IS_BLOCKING else asyncio.Event()}
 
         @contextmanager
         def recording():
             try:
                 yield
             except (TidegateError, asyncio.CancelledError) as error:
-                own["turn"] = {"error": str(error) or "cancelled"}
+                state["turn"] = {"error": str(error) or "cancelled"}
 
         def work():
-            with recording(), block as own["turn"]:
-                if own["turn"]:
-                    own["finished"].wait()
+            with recording(), block as state["turn"]:
+                if state["turn"]:
+                    state["finished"].wait()
 
         async def async_work():
             with recording():
-                async with block as own["turn"]:
-                    if own["turn"]:
-                        await own["finished"].wait()
+                async with block as state["turn"]:
+                    if state["turn"]:
+                        await state["finished"].wait()
 
-        if KIND == "wsgi":
+        if IS_BLOCKING:
             thread = threading.Thread(target=work, daemon=True)
             thread.start()
-            # Dramatiq's time limit interrupts a thread in this way.
-            interrupt = ctypes.pythonapi.PyThreadState_SetAsyncExc
-            own["cancel"] = partial(interrupt, ctypes.c_ulong(thread.ident), ctypes.py_object(asyncio.CancelledError))
+            state["cancel"] = partial(interrupt, thread)
         else:
-            own["cancel"] = asyncio.create_task(async_work()).cancel
+            state["cancel"] = asyncio.create_task(async_work()).cancel
 
     async def do_job(self, job):
         return describe(self.jobs[job].get("turn"))
@@ -142,7 +157,7 @@ class Driver(logging.Handler):
 
     async def do_close(self, timeoutMs):
         close = partial(self.client.close, timeoutMs / 1000)
-        self.closing = asyncio.create_task(asyncio.to_thread(close) if KIND == "wsgi" else close())
+        self.closing = asyncio.create_task(asyncio.to_thread(close) if IS_BLOCKING else close())
 
     async def do_closed(self):
         return {"closed": self.closing.done()}
@@ -153,12 +168,12 @@ class Driver(logging.Handler):
     async def do_burst(self, count, key, others=0, **request):
         """Sends `count` checks at once. `others` of them, evenly spread, have keys of their own."""
         keys = [f"{key}{at}" if others and (at + 1) % (count // others) == 0 else key for at in range(count)]
-        if KIND == "wsgi":
+        if IS_BLOCKING:
             with ThreadPoolExecutor(200) as threads:
-                decisions = list(threads.map(lambda one: self.client.check(key=one, **request), keys))
+                decisions = list(threads.map(lambda name: self.client.check(key=name, **request), keys))
         else:
-            decisions = await asyncio.gather(*(self.client.check(key=one, **request) for one in keys))
-        return {"allowed": sum(one.allowed for one in decisions)}
+            decisions = await asyncio.gather(*(self.client.check(key=name, **request) for name in keys))
+        return {"allowed": sum(decision.allowed for decision in decisions)}
 
     async def do_warnings(self):
         return {"count": self.warnings}
@@ -167,24 +182,26 @@ class Driver(logging.Handler):
         self.released.set()
 
     async def do_serve(self, trustProxy=0, ipv6Prefix=64, inner=None, plan=None, **options):
+        """Serves a limited application: / answers with the counted key, /fail raises, and /hold streams."""
         self.released = threading.Event()
         self.inner = [{"policy": inner}] if inner else []
         options |= {"trust_proxy": trustProxy, "ipv6_prefix": ipv6Prefix, "plan": lambda _: plan}
 
         listener = socket.create_server(("127.0.0.1", 0))
-        serve = self.serve_flask if KIND == "wsgi" else self.serve_fastapi
+        serve = self.serve_flask if IS_BLOCKING else self.serve_fastapi
         threading.Thread(target=serve, args=(listener, options), daemon=True).start()
         return {"port": listener.getsockname()[1]}
 
     def hold(self):
+        """The body of /hold, which ends with the step `release`."""
         yield "begun"
         self.released.wait()
 
     def serve_flask(self, listener, options):
         app = flask.Flask(__name__)
         app.config["PROPAGATE_EXCEPTIONS"] = True
-        for one in *self.inner, options:
-            app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **one)
+        for limit in *self.inner, options:
+            app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **limit)
 
         app.add_url_rule("/", "key", lambda: flask.request.environ["tidegate.rate_limit"].key)
         app.add_url_rule("/fail", "fail", lambda: 1 / 0)
@@ -196,7 +213,7 @@ class Driver(logging.Handler):
             return request.state.rate_limit
 
         limit = fastapi.Depends(from_state if KIND == "asgi" else rate_limit(self.client, **options))
-        inner = [fastapi.Depends(rate_limit(self.client, **one)) for one in self.inner]
+        inner = [fastapi.Depends(rate_limit(self.client, **settings)) for settings in self.inner]
         app = fastapi.FastAPI(dependencies=[limit, *inner], exception_handlers={DeniedError: send_denial})
         if KIND == "asgi":
             app.add_middleware(asgi.RateLimitMiddleware, client=self.client, **options)
@@ -218,7 +235,9 @@ async def main():
         fields = json.loads(line)
         try:
             step = fields.pop("do")
-            result = await getattr(driver, f"do_{step}", partial(driver.call, step))(**fields)
+            plain_call = partial(driver.call, step)
+            take_step = getattr(driver, f"do_{step}", plain_call)
+            result = await take_step(**fields)
         except TidegateError as error:
             result = {"error": str(error)}
         print(json.dumps(result or {}), flush=True)

@@ -1,5 +1,7 @@
-// The driver of tidegate-client for clients/cases.yaml. It reads one step per line as JSON, and prints its result as a
-// line. clients/README.md describes the steps.
+// Drives the TypeScript client through the steps of clients/cases.yaml, which clients/README.md describes.
+//
+// It reads one step per line as JSON, and prints the result as a line. A step has its name in `do`, and its arguments
+// in the other fields. A step with `requests` makes its call with that list instead of a single request.
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -35,7 +37,7 @@ process.on("warning", (warning) => {
   if (COUNTED_WARNINGS.test(Object(warning).code)) warnings += 1;
 });
 
-/** A `fetch` with these PEM files. */
+/** Returns a `fetch` for TLS with these PEM files: the CA to trust, and the client's certificate and key. */
 function fetchWith(files: Record<string, string | undefined>) {
   const pems = Object.entries(files).map(([name, file]) => [name, file && readFileSync(file)]);
   return async (url: string, { method, headers, body }: RequestInit) => {
@@ -56,6 +58,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     client = createClient({ ...options, timeout: timeoutMs, fetch, localFallback });
   },
 
+  // Plain calls
   ping: () => client.ping(),
   check: ({ id, ...request }) => client.check(request.requests ?? request, { id }),
   peek: (request) => client.peek(request),
@@ -65,42 +68,50 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   unblock: (request) => client.unblock(request),
   block: ({ durationMs, ...request }) => client.block(request, `${durationMs}ms`),
 
+  // Reservations. The later steps apply to the last one.
   async reserve({ ttlMs, ...request }) {
     reservation = await client.reserve(request.requests ?? request, { ttl: withUnit(ttlMs) });
     return reservation;
   },
+  // JSON has no undefined, so a list has null for a request without a cost.
   settle: ({ used }) =>
-    client.settle(reservation, Array.isArray(used) ? used.map((one) => one ?? undefined) : used),
+    client.settle(
+      reservation,
+      Array.isArray(used) ? used.map((units) => units ?? undefined) : used,
+    ),
   extend: async () => ({ extended: await client.extend(reservation) }),
 
+  // Jobs. `schedule` returns at once, and the later steps find the job by its name.
   async schedule({ job, maxWaitMs, ttlMs, ...request }) {
     const { promise, resolve } = Promise.withResolvers<void>();
     const controller = new AbortController();
-    const own: Job = {
+    const state: Job = {
       result: {},
       finish: resolve,
       cancel: () => controller.abort(new Error("cancelled")),
     };
     const options = {
+      // A wait of 0 stays a plain number.
       maxWait: maxWaitMs && withUnit(maxWaitMs),
       ttl: withUnit(ttlMs),
       signal: controller.signal,
     };
-    jobs.set(job, own);
+    jobs.set(job, state);
 
     const work = (turn: Reservation) => {
-      own.result = turn;
+      state.result = turn;
       return promise;
     };
     client.schedule(request.requests ?? request, work, options).then(
-      (decision) => (own.result = decision),
-      (error) => (own.result = { error: error.message }),
+      (decision) => (state.result = decision),
+      (error) => (state.result = { error: error.message }),
     );
   },
   job: async ({ job }) => jobs.get(job)!.result,
   finish: async ({ job }) => jobs.get(job)!.finish(),
   cancel: async ({ job }) => jobs.get(job)!.cancel(),
 
+  // `close` returns at once too, so that a case can see what it waits for.
   async close({ timeoutMs }) {
     isClosed = false;
     client.close({ timeout: withUnit(timeoutMs) }).then(() => (isClosed = true));
@@ -111,13 +122,14 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   async burst({ count, others = 0, ...request }) {
     const keyOf = (at: number) =>
       others > 0 && (at + 1) % (count / others) === 0 ? request.key + at : request.key;
-    const all = await Promise.all(
+    const decisions = await Promise.all(
       Array.from({ length: count }, (_, at) => client.check({ ...request, key: keyOf(at) })),
     );
-    return { allowed: all.filter(({ allowed }) => allowed).length };
+    return { allowed: decisions.filter(({ allowed }) => allowed).length };
   },
   warnings: async () => ({ count: warnings }),
 
+  /** Serves a limited application: / answers with the counted key, /fail throws, and /hold streams until `release`. */
   async serve({ trustProxy = 0, inner, plan, ...options }) {
     const app = express().set("env", "test").set("trust proxy", trustProxy);
     app.use(rateLimit({ limiter: client, plan: plan && (() => plan), ...options }));

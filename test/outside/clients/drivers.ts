@@ -1,4 +1,7 @@
-// The programs through which clients/cases.yaml drives each client.
+// Starts the drivers of the clients in TypeScript, Python and Go.
+//
+// A driver is a small program around one client. It reads a step of clients/cases.yaml from its input, makes the call,
+// and prints the result. So one test in TypeScript can check the clients of all languages.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -7,25 +10,29 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
-const here = (name: string) => fileURLToPath(new URL(name, import.meta.url));
+const besideThisFile = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 
-/** Python with the sources of the client. */
+/** The command that runs Python with the client's sources on its path. */
 export const PYTHON = [
   "env",
-  `PYTHONPATH=${here("../../../clients/python/src")}:${process.env.PYTHONPATH}`,
+  `PYTHONPATH=${besideThisFile("../../../clients/python/src")}:${process.env.PYTHONPATH}`,
   "python3",
 ];
 
 /** By name: returns the command of a driver. It may build the program first. */
 const COMMANDS: Record<string, () => readonly string[]> = {
-  typescript: () => [process.execPath, "--conditions=@tidegate/source", here("driver.ts")],
-  "python-wsgi": () => [...PYTHON, here("driver.py"), "wsgi"],
-  "python-asgi": () => [...PYTHON, here("driver.py"), "asgi"],
-  "python-fastapi": () => [...PYTHON, here("driver.py"), "fastapi"],
+  typescript: () => [
+    process.execPath,
+    "--conditions=@tidegate/source",
+    besideThisFile("driver.ts"),
+  ],
+  "python-wsgi": () => [...PYTHON, besideThisFile("driver.py"), "wsgi"],
+  "python-asgi": () => [...PYTHON, besideThisFile("driver.py"), "asgi"],
+  "python-fastapi": () => [...PYTHON, besideThisFile("driver.py"), "fastapi"],
   go() {
     const directory = temporaryFolder("driver");
     const build = ["build", "-o", directory, "./internal/driver"];
-    execFileSync("go", build, { cwd: here("../../../clients/go") });
+    execFileSync("go", build, { cwd: besideThisFile("../../../clients/go") });
     return ["env", "GORACE=halt_on_error=1", join(directory, "driver")];
   },
 };
@@ -39,7 +46,7 @@ export interface Driver {
   stop(): void;
 }
 
-/** Starts the drivers whose names begin with the variable CLIENTS. */
+/** Starts all drivers, or those whose names begin with the environment variable CLIENTS, as in CLIENTS=python. */
 export function startDrivers(): Driver[] {
   const names = Object.keys(COMMANDS).filter((name) => name.startsWith(process.env.CLIENTS ?? ""));
   assert.ok(names.length > 0, `CLIENTS must be one of ${Object.keys(COMMANDS).join(", ")}`);

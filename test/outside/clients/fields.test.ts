@@ -1,5 +1,8 @@
-// Every field of the service's results arrives over each protocol and in each client. The limiter returns samples that
-// are built from the schemas, so a new field is tested as soon as it is declared.
+// Every field of the service's results must arrive, over each protocol and in each client.
+//
+// The service has a fake limiter, which answers with a sample that is built from the schema of the result. So a new
+// field is tested as soon as it is declared. A flag is a boolean field; each sample sets only one, and each call is
+// repeated for all its flags.
 
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
@@ -33,7 +36,7 @@ const DATE = /^2027-/;
 const { limiter, access, http, grpc, url } = await startFrontends(suiteScope());
 access.update(ALL_PERMISSIONS);
 
-/** Each number and string is unique. Only one flag is true, so that no two fields can be swapped. */
+/** Builds a result in which each number and string is unique and only `flag` is true, so that a swap would show. */
 function createSample(call: Call, flag: string): Fields {
   let count = 0;
   function sample(schema: object, name: string): unknown {
@@ -41,17 +44,18 @@ function createSample(call: Call, flag: string): Fields {
     count += 1;
 
     if (name === "requests") return [REQUEST];
-    if (wrapped) return sample(wrapped, name);
-    if (item) return [sample(item, name)];
-    if (options) return options[0];
+    if (wrapped) return sample(wrapped, name); // optional or nullable
+    if (item) return [sample(item, name)]; // an array
+    if (options) return options[0]; // a choice of values
 
     if (type === "boolean") return name === flag;
     if (type === "literal") return name === flag || undefined;
-    // Some strings are dates.
+    // Some strings must be dates, so all of them are.
     if (type === "string") return new Date(Date.UTC(2027, 0, count)).toISOString();
-    if (!entries) return 600_000 + count;
+    const isNumber = !entries;
+    if (isNumber) return 600_000 + count;
 
-    // The service adds the problem itself.
+    // An object. The service adds the field `problem` itself.
     const names = Object.keys(entries).filter((key) => key !== "problem");
     return Object.fromEntries(names.map((key) => [key, sample(entries[key], key)]));
   }
@@ -105,6 +109,17 @@ async function assertArrival(
   assert.deepEqual([...lost], []);
 }
 
+function toCamelCase(message: unknown) {
+  return JSON.parse(JSON.stringify(message).replace(/_(.)/g, (_, letter) => letter.toUpperCase()));
+}
+
+/** A reply of the Redis protocol is an array. Returns the names of its fields, in the order of the page's table. */
+function readRespFieldNames(): string[] {
+  // The first two cells of rows such as "| 2, 3 | `limit`, `remaining` |".
+  const rows = read("docs/redis-protocol.md").match(/^\| \d.*?\|.*?\|/gm)!;
+  return rows.join().match(/\w+(?=`)/g)!;
+}
+
 test("every field arrives over HTTP", () =>
   assertArrival(async (call) => {
     const { json } = await http("POST", `/v1/${call}`, call === "settle" ? HELD : REQUEST);
@@ -132,10 +147,8 @@ test("every field arrives over gRPC", () => {
   };
   async function ask(call: Call) {
     const response = await grpc.call(methods[call], { ...REQUEST, reservation: HELD });
-    const camelCased = JSON.stringify(response).replace(/_(.)/g, (_, letter) =>
-      letter.toUpperCase(),
-    );
-    const { decision, reservation, usages, ...rest } = JSON.parse(camelCased);
+    // gRPC nests some of the fields, which the sample has at its top.
+    const { decision, reservation, usages, ...rest } = toCamelCase(response);
     return { ...decision, ...reservation, ...usages?.[0], ...rest };
   }
 
@@ -150,21 +163,19 @@ test("every field arrives over the Redis protocol, in the order of its page", as
   const redis = new Redis(server.address!);
   context.onTestFinished(() => redis.quit().then(() => server.drain?.(0)));
 
-  // A reply is an array. The page's table has a row for each position, with the field's name in its second column.
-  const rows = read("docs/redis-protocol.md").match(/^\| \d.*?\|.*?\|/gm)!;
-  const names = rows.join().match(/\w+(?=`)/g)!;
+  const names = readRespFieldNames();
   async function ask(call: Call) {
     const reply = (await redis.call(`TIDEGATE.${call}`, "api", "ada")) as unknown[];
     return Object.fromEntries(names.map((name, index) => [name, reply[index]]));
   }
 
-  const check = ["policy", "key", "parts", "crossed"];
-  const peek = ["policy", "key", "limits", "plan", "override", "estimated"];
-  const omitted = { check, refund: check, peek };
+  const omittedOfDecision = ["policy", "key", "parts", "crossed"];
+  const omittedOfStatus = ["policy", "key", "limits", "plan", "override", "estimated"];
+  const omitted = { check: omittedOfDecision, refund: omittedOfDecision, peek: omittedOfStatus };
   await assertArrival(ask, omitted, ["check", "refund", "peek"]);
 });
 
-/** A thin client keeps these fields of a reservation private, and its settlement has no decision. */
+/** The thin clients, in Python and Go, keep these fields of a reservation private. Their settlement has no decision. */
 const OMITTED_IF_THIN = {
   reserve: "id requests ttlMs permitTtlMs restMs stepUnits stepUs room provisional".split(" "),
   settle: [...Object.keys(results.decisionEntries), "parts"],
@@ -181,6 +192,7 @@ for (const driver of drivers) {
     async function ask(call: Call) {
       if (call !== "settle") return driver.ask(call, REQUEST);
 
+      // A driver settles its last reservation, so it needs one first.
       limiter.answers.set("reserve", createSample("reserve", "allowed"));
       await driver.ask("reserve", REQUEST);
       return driver.ask(call, {});

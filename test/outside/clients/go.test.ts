@@ -1,4 +1,7 @@
-// The parts of clients/go that are not in the table of cases: its pages, its form, and its own tests.
+// The Go client, apart from the shared cases of cases.test.ts: its pages, its formatting, and its own tests in Go.
+//
+// A page is followed in a fresh terminal, as a reader would. `block(text)` returns the first code block of the page
+// that contains the text, which may be a file, a command or the expected output.
 
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
@@ -9,6 +12,7 @@ import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
+/** The policies that the tests in clients/go expect of the service at TIDEGATE_URL. */
 const CONFIGURATION = `
 access: { anonymous: { permissions: [check, hold, choose, reset] } }
 policies:
@@ -21,10 +25,12 @@ policies:
   queue: { limits: [{ algorithm: leaky-bucket, queue: 2, rate: 1/h }] }
 `;
 
-const run = (command: string, variables = {}) => runInModule("clients/go", command, variables);
+const runInClient = (command: string, variables = {}) =>
+  runInModule("clients/go", command, variables);
 
 test("docs/start/go.md leads to a 429, without gRPC", () =>
   followPage("docs/start/go.md", async (terminal, block) => {
+    // The page expects a clone of the repository in the folder "tidegate".
     symlinkSync(ROOT, join(terminal.directory, "tidegate"));
     await terminal.write("tidegate.yaml", block("policies:"));
     await terminal.write("main.go", block("package main"));
@@ -41,37 +47,41 @@ test("docs/start/go.md leads to a 429, without gRPC", () =>
 test("the recipes print their results, and the admin commands still work", () =>
   followPage("docs/recipes/go.md", async (terminal, block) => {
     await terminal.write("tidegate.yaml", block("policies:"));
+    // The page's block has three lines. The token goes to a file, for the admin command below.
     const [newToken, printToken, serve] = block("tidegate serve")
       .replaceAll("npx ", "")
       .split("\n");
     await terminal.start(`${newToken}; ${printToken} > token\n${serve}`);
 
-    // Each text finds a block of the page.
     for (const { program, output } of [
       { program: "func logIn", output: "429 429" },
       { program: "spend :=", output: "pro 801" },
       { program: "func callCRM", output: "1m0s" },
     ]) {
       await terminal.write("main.go", block(program));
-      assert.equal(await run(`go run ${terminal.directory}/main.go`), block(output));
+      assert.equal(
+        await runInClient(`go runInClient ${terminal.directory}/main.go`),
+        block(output),
+      );
     }
 
+    // The busiest keys belong to the policies that the recipes have used.
     assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
   }));
 
 test("the Go client passes gofmt and go vet", async () => {
-  assert.equal(await run("gofmt -l ."), "");
-  // Not the interceptors: vet would first analyse all of gRPC.
-  await run("go vet . ./internal/...");
+  assert.equal(await runInClient("gofmt -l ."), "");
+  // This leaves out the gRPC interceptors, for which vet would first analyse all of gRPC.
+  await runInClient("go vet . ./internal/...");
 });
 
 // The race detector leaves out the interceptors, because it would compile all of gRPC again.
 for (const target of ["./...", "-race ."]) {
-  test(`the Go client passes go test ${target}`, async (t) => {
+  test(`the Go client passes go test ${target}`, async (context) => {
     const service = await startTidegate(CONFIGURATION);
-    t.onTestFinished(() => service.stop());
+    context.onTestFinished(() => service.stop());
 
     const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
-    await run(`go test -count=1 -vet=off ${target}`, variables);
+    await runInClient(`go test -count=1 -vet=off ${target}`, variables);
   });
 }

@@ -1,4 +1,7 @@
-// The gRPC port, tested by h2spec, and called by clients in Go.
+// The gRPC port of the service, against three independent tools in Go.
+//
+// h2spec checks that it conforms to HTTP/2, grpcurl finds its methods by reflection, and ghz puts it under load. All
+// share one service, whose limit is too large to deny a call.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -11,7 +14,7 @@ policies:
     limits:
       - { algorithm: token-bucket, capacity: 1000000, refill: 1000000/1h }
 `;
-const CHECK = "tidegate.v1.RateLimiter/CheckLimit";
+const CHECK_METHOD = "tidegate.v1.RateLimiter/CheckLimit";
 const REQUEST = '{ "policy": "api", "key": "user:42" }';
 
 let service: TidegateProcess | undefined;
@@ -22,35 +25,48 @@ beforeAll(async () => {
 });
 afterAll(() => service?.stop());
 
-function run(program: string, ...args: string[]): string {
+/** Runs a program to its end, and asserts that it has succeeded. */
+function outputOf(program: string, ...args: string[]): string {
   const { status, stdout, stderr } = spawnSync(program, args, { encoding: "utf8" });
   assert.equal(status, 0, `${program}: ${stdout}${stderr}`);
   return stdout;
 }
 
 test("h2spec finds no error", () => {
-  const port = address.split(":")[1]!;
+  const port = String(service!.grpcPort);
 
-  const output = run("h2spec", "-h", "127.0.0.1", "-p", port);
+  const output = outputOf("h2spec", "-h", "127.0.0.1", "-p", port);
 
   assert.match(output, /145 tests, 145 passed, 0 skipped, 0 failed/);
 });
 
 test("grpcurl calls the service without a proto file", () => {
-  const services = run("grpcurl", "-plaintext", address, "list");
+  const services = outputOf("grpcurl", "-plaintext", address, "list");
   assert.match(services, /tidegate\.v1\.RateLimiter/);
 
-  const decision = JSON.parse(run("grpcurl", "-plaintext", "-d", REQUEST, address, CHECK));
+  const decision = JSON.parse(
+    outputOf("grpcurl", "-plaintext", "-d", REQUEST, address, CHECK_METHOD),
+  );
   assert.equal(decision.allowed, true);
 
-  const health = run("grpcurl", "-plaintext", address, "grpc.health.v1.Health/Check");
+  const health = outputOf("grpcurl", "-plaintext", address, "grpc.health.v1.Health/Check");
   assert.match(health, /SERVING/);
 });
 
 test("ghz gets an answer to each of 20,000 calls on 8 connections", () => {
+  // -n is the number of calls, and -c how many run at once.
   const load = ["-n", "20000", "-c", "100", "--connections", "8"];
 
-  const report = run("ghz", "--insecure", ...load, "-d", REQUEST, "--call", CHECK, address);
+  const report = outputOf(
+    "ghz",
+    "--insecure",
+    ...load,
+    "-d",
+    REQUEST,
+    "--call",
+    CHECK_METHOD,
+    address,
+  );
 
   assert.match(report, /\[OK\] +20000 responses/);
 });

@@ -1,5 +1,7 @@
-// The gRPC port, called by clients in Python and Java. Clients in Go are in grpc-clients.test.ts, and the tests of
-// packages/server use the one in Node.
+// The gRPC port, called by the gRPC libraries of Python and Java. Those of Go are in grpc-clients.test.ts.
+//
+// Each client is a small program that knows nothing of our messages. It reads one call per line, and prints a line
+// with the responses and the status of each. Messages travel in base64, and this file encodes and decodes them.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -20,11 +22,14 @@ const CLIENTS = {
 };
 const CHECK = "tidegate.v1.RateLimiter/CheckLimits";
 const WATCH = "grpc.health.v1.Health/Watch";
-// The responses of Watch, in base64.
+// Watch is a stream of the service's health. These are its responses, in base64.
 const SERVING = "CAE=";
 const NOT_SERVING = "CAI=";
 /** Long enough for a busy machine. */
 const PATIENT_MS = 200_000;
+
+/** Together they are more than HTTP/2 lets either side send before the other has read. */
+const KEYS = Array.from({ length: 1_000 }, (_, index) => `${index}`.padEnd(1_000, "-"));
 
 const types = new protobuf.Root().loadSync(PROTO_FILE);
 
@@ -43,25 +48,34 @@ function keysIn(line: string): string[] {
   return decisions.map(({ key }: { key: string }) => key);
 }
 
+/** Returns a line of a client's input. */
+function callLine(
+  method: string,
+  { deadlineMs = PATIENT_MS, encoding = "identity", request = "" } = {},
+): string {
+  return `${method} ${deadlineMs} ${encoding} ${request}`;
+}
+
+/** A client's input: a large call, an invalid one, a timeout, many compressed calls, and an open stream. */
+function createCalls(): string[] {
+  return [
+    callLine(CHECK, { request: requestFor(KEYS) }),
+    callLine(CHECK, { request: requestFor([""]) }),
+    callLine(WATCH, { deadlineMs: 100 }),
+    ...KEYS.map((key) => callLine(CHECK, { encoding: "gzip", request: requestFor([key]) })),
+    callLine(WATCH),
+  ];
+}
+
 for (const [language, { program, file }] of Object.entries(CLIENTS)) {
   test(`a client in ${language} gets the answer to each call`, async (context) => {
     const service = await startTidegate(CONFIGURATION);
     context.onTestFinished(() => service.stop());
-    const keys = Array.from({ length: 1_000 }, (_, index) => `${index}`.padEnd(1_000, "-"));
-    // A line has the method, the deadline in ms, the encoding and the request.
-    const calls = [
-      // More than HTTP/2 lets either side send before the other has read.
-      `${CHECK} ${PATIENT_MS} identity ${requestFor(keys)}`,
-      `${CHECK} ${PATIENT_MS} identity ${requestFor([""])}`,
-      `${WATCH} 100 identity `,
-      ...keys.map((key) => `${CHECK} ${PATIENT_MS} gzip ${requestFor([key])}`),
-      `${WATCH} ${PATIENT_MS} identity `,
-    ];
 
     const client = spawn(program, [file, `127.0.0.1:${service.grpcPort}`], {
       stdio: ["pipe", "pipe", "inherit"],
     });
-    client.stdin.end(calls.join("\n"));
+    client.stdin.end(createCalls().join("\n"));
     let output = "";
     for await (const text of client.stdout.setEncoding("utf8")) {
       output += text;
@@ -71,7 +85,8 @@ for (const [language, { program, file }] of Object.entries(CLIENTS)) {
 
     const [large, emptyKey, timedOut, ...compressed] = output.trimEnd().split("\n");
     const watched = compressed.pop();
-    const counted = keys.map(countedKey);
+    // A decision names a long key in the shortened form under which it is counted.
+    const counted = KEYS.map(countedKey);
     assert.deepEqual(keysIn(large!), counted);
     assert.equal(emptyKey, "INVALID_ARGUMENT");
     assert.match(timedOut!, /DEADLINE_EXCEEDED$/);

@@ -1,15 +1,18 @@
-// OpenTelemetry's exporter for Python against the gRPC interceptor.
+// OpenTelemetry's exporter for Python, against a gRPC server with Tidegate's interceptor.
+//
+// The interceptor puts the wait of a denial into the details of the status, as RetryInfo. The server allows one export
+// every 5 s, so the second is denied. An exporter that reads the wait then succeeds with its first retry.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { type handleUnaryCall, Server, ServerCredentials } from "@grpc/grpc-js";
-import { createLimiter, type Decision, tokenBucket } from "tidegate";
+import { createLimiter, type Decision, type Limiter, tokenBucket } from "tidegate";
 import { rateLimit } from "tidegate/grpc";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 
-const run = promisify(execFile);
+const execute = promisify(execFile);
 const EXPORT = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 const RESOURCE_EXHAUSTED = 8;
 
@@ -31,23 +34,8 @@ except grpc.RpcError as error:
     print(info.retry_delay.ToMilliseconds())
 `;
 
-test("an exporter waits as told, and the status has the same wait", {
-  tags: "release",
-}, async (t) => {
-  const folder = temporaryFolder("otlp");
-  const exporter = "opentelemetry-exporter-otlp-proto-grpc==1.46.2";
-  await run("python3", ["-m", "pip", "install", "--quiet", "--target", folder, exporter]);
-
-  const denials: Decision[] = [];
-  const limiter = createLimiter({
-    policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/5s" })] } },
-    telemetry: {
-      onDecision(decision) {
-        if (!decision.allowed) denials.push(decision);
-      },
-    },
-  });
-
+/** Starts a limited server that accepts every export, and returns its port. */
+async function startCollector(context: TestContext, limiter: Limiter): Promise<number> {
   const server = new Server({ interceptors: [rateLimit({ limiter, policy: "api" })] });
   const accept: handleUnaryCall<Buffer, Buffer> = (_call, reply) => reply(null, Buffer.alloc(0));
   const unchanged = (bytes: Buffer) => bytes;
@@ -56,12 +44,39 @@ test("an exporter waits as told, and the status has the same wait", {
     "127.0.0.1:0",
     ServerCredentials.createInsecure(),
   );
-  t.onTestFinished(() => server.forceShutdown());
+  context.onTestFinished(() => server.forceShutdown());
+  return port;
+}
+
+test("an exporter waits as told, and the status has the same wait", {
+  tags: "release",
+}, async (context) => {
+  const folder = temporaryFolder("otlp");
+  const exporter = "opentelemetry-exporter-otlp-proto-grpc==1.46.2";
+  await execute("python3", ["-m", "pip", "install", "--quiet", "--target", folder, exporter]);
+
+  const denials: Decision[] = [];
+  const limiter = createLimiter<string>({
+    policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/5s" })] } },
+    telemetry: {
+      onDecision(decision) {
+        if (!decision.allowed) denials.push(decision);
+      },
+    },
+  });
+
+  const port = await startCollector(context, limiter);
 
   const env = { ...process.env, PYTHONPATH: folder };
-  const { stdout } = await run("python3", ["-c", PROGRAM, `127.0.0.1:${port}`], { env });
+  const { stdout } = await execute("python3", ["-c", PROGRAM, `127.0.0.1:${port}`], { env });
 
+  // The last denial is that of the program's own loop. Any earlier ones are the exporter's.
   const { retryAfterMs } = denials.pop()!;
-  assert.equal(stdout, `SUCCESS SUCCESS\n${RESOURCE_EXHAUSTED} True True\n${retryAfterMs}\n`);
-  assert.ok(denials.length <= 1, "with its own backoff, the exporter is denied three times");
+  const expectedLines = [
+    "SUCCESS SUCCESS", // both exports
+    `${RESOURCE_EXHAUSTED} True True`, // the code, the same message, and details that are a RetryInfo
+    `${retryAfterMs}`,
+  ];
+  assert.equal(stdout, `${expectedLines.join("\n")}\n`);
+  assert.ok(denials.length <= 1, "with its own backoff, the exporter would be denied three times");
 });

@@ -1,4 +1,8 @@
-// A real nginx and a real Envoy between a client and the service.
+// A real nginx and a real Envoy, for tests of a client that reaches the service through a proxy.
+//
+// nginx offers the service in several ways that a client must cope with: over TLS, with a chunked body, and with a
+// body that only the end of the connection delimits. It closes each connection after three requests. Its path
+// /limited/ passes one request a second.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -61,16 +65,17 @@ interface NginxOptions {
 }
 
 function nginxConfiguration({ port, tlsPort, servicePort, tlsFiles }: NginxOptions): string {
-  const pass = `proxy_pass http://127.0.0.1:${servicePort}/;`;
-  // With a filter, nginx drops the length of a response.
-  const filter = "sub_filter_types *; sub_filter absent absent;";
-  const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+  const forward = `proxy_pass http://127.0.0.1:${servicePort}/;`;
+  // This filter changes nothing. But with any filter, nginx drops the Content-Length of a response.
+  const dropLength = "sub_filter_types *; sub_filter absent absent;";
+  // Keep the temporary files in nginx's own folder.
+  const tempPaths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
     (name) => `${name}_temp_path ${name};`,
   );
 
   return `daemon off; pid nginx.pid; events { worker_connections 2048; }
     http {
-      access_log off; ${paths.join(" ")}
+      access_log off; ${tempPaths.join(" ")}
       limit_req_zone $server_port zone=calls:1m rate=1r/s;
       server {
         listen 127.0.0.1:${port};
@@ -78,10 +83,10 @@ function nginxConfiguration({ port, tlsPort, servicePort, tlsFiles }: NginxOptio
         ssl_certificate "${tlsFiles}certificate.pem";
         ssl_certificate_key "${tlsFiles}key.pem";
         keepalive_requests 3;
-        location / { ${pass} }
-        location /limited/ { ${pass} limit_req zone=calls; limit_req_log_level info; }
-        location /chunked/ { ${pass} ${filter} }
-        location /unframed/ { ${pass} ${filter} chunked_transfer_encoding off; }
+        location / { ${forward} }
+        location /limited/ { ${forward} limit_req zone=calls; limit_req_log_level info; }
+        location /chunked/ { ${forward} ${dropLength} }
+        location /unframed/ { ${forward} ${dropLength} chunked_transfer_encoding off; }
       }
     }`;
 }

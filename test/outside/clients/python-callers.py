@@ -1,4 +1,11 @@
-"""The key and the warnings of each Python middleware. python.test.ts starts the service."""
+"""Which key the Python middlewares count, and when they warn about a set-up that counts the wrong one.
+
+The tests run in FastAPI, Flask and Django. An application has two limits, an outer and an inner one, and gets its
+requests from a fresh peer address, which is the default key.
+
+python.test.ts starts the service. Its policy "api" has 3 units for each key, or 10 under the plan "pro", and "llm"
+has 1,000.
+"""
 
 import asyncio
 import logging
@@ -47,13 +54,13 @@ def build_django(outer, inner, peer):
 
 FRAMEWORKS = build_fastapi, build_flask, build_django
 PEERS = (f"10.1.0.{number}" for number in range(1, 255))
-ROOMY = {"policy": "api", "plan": lambda _: "pro"}
+PRO_PLAN = {"policy": "api", "plan": lambda _: "pro"}
 SKIPPED = {"policy": "api", "skip": lambda _: True}
 
 
 class Callers(unittest.TestCase):
-    def assert_warnings(self, text, expected, outer, inner, forwarded_for=""):
-        """In each framework, two requests pass both limits, and `expected` lines of the log contain `text`."""
+    def assert_warnings(self, text, warning_count, outer, inner, forwarded_for=""):
+        """In each framework, two requests pass both limits, and `warning_count` lines of the log contain `text`."""
         for build in FRAMEWORKS:
             with self.subTest(build.__name__, outer=outer, inner=inner), self.assertLogs("tidegate_client") as log:
                 # assertLogs fails without any line.
@@ -65,30 +72,35 @@ class Callers(unittest.TestCase):
                 statuses = [send(headers).status_code for _ in range(2)]
 
                 self.assertEqual(statuses, [200, 200])
-                self.assertEqual(sum(text in line for line in log.output), expected)
+                self.assertEqual(sum(text in line for line in log.output), warning_count)
 
     def test_an_untrusted_proxy_causes_one_warning(self):
-        for options, forwarded_for, expected in (
+        for options, forwarded_for, warning_count in (
+            # The header comes from a peer that is not trusted.
             ({}, "192.0.2.1", 1),
             ({"trust_proxy": ["172.16.0.0/12"]}, "192.0.2.1", 1),
+            # The peer is trusted, by its range or by the number of proxies.
             ({"trust_proxy": ["10.0.0.0/8"]}, "192.0.2.1", 0),
             ({"trust_proxy": 1}, "192.0.2.2", 0),
+            # The header does not matter: the key is another, it ends with the peer itself, or it is absent.
             ({"key": lambda _: uuid4()}, "192.0.2.1", 0),
             ({}, "192.0.2.1, {peer}:443", 0),
             ({}, "", 0),
         ):
             limit = {"policy": "llm", **options}
-            self.assert_warnings("not come from a trusted proxy", expected, limit, limit, forwarded_for)
+            self.assert_warnings("not come from a trusted proxy", warning_count, limit, limit, forwarded_for)
 
     def test_a_request_that_counts_twice_causes_one_warning(self):
-        for inner, expected in (
-            (ROOMY, 1),
-            (ROOMY | {"key": lambda _: uuid4()}, 0),
-            (ROOMY | {"cost": 0}, 0),
+        for inner, warning_count in (
+            # The inner limit has the same policy and key as the outer one.
+            (PRO_PLAN, 1),
+            # It has another key, costs nothing, has another policy, or is skipped.
+            (PRO_PLAN | {"key": lambda _: uuid4()}, 0),
+            (PRO_PLAN | {"cost": 0}, 0),
             ({"policy": "llm"}, 0),
             (SKIPPED, 0),
         ):
-            self.assert_warnings('"api" counted one request twice', expected, ROOMY, inner)
+            self.assert_warnings('"api" counted one request twice', warning_count, PRO_PLAN, inner)
 
     def test_an_empty_key_is_the_address_and_a_uuid_is_its_text(self):
         client = Client(URL, timeout=20)
@@ -102,6 +114,7 @@ class Callers(unittest.TestCase):
                 response = send({})
 
                 self.assertEqual(response.status_code, 200)
+                # Each limit has used up the 3 units of its key.
                 self.assertFalse(client.check("api", peer))
                 self.assertFalse(client.check("api", str(user)))
 
@@ -110,7 +123,7 @@ class Callers(unittest.TestCase):
         self.assertEqual(Client(URL, timeout=20).check("api", user).key, str(user))
 
         decision = asyncio.run(AsyncClient(URL, timeout=20).check([{"policy": "api", "key": user}]))
-        self.assertEqual(decision.remaining, 1)
+        self.assertEqual(decision.remaining, 3 - 2)
 
 
 unittest.main()

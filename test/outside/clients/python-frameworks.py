@@ -1,4 +1,10 @@
-"""Features of Flask and Django that keep, replace or drop a response. python.test.ts starts the service."""
+"""The Python middlewares beside features of Flask and Django that keep, replace or drop a response.
+
+A middleware holds a permit until the response is closed, so none of these features may lose it or release it early.
+A check of the same key shows whether the permit is free.
+
+python.test.ts starts the service. Its policy "jobs" has one permit for each key, and "api" has 3 units.
+"""
 
 import gc
 import os
@@ -30,17 +36,17 @@ from rest_framework.decorators import api_view
 from rest_framework.response import Response
 
 client = Client(os.environ["URL"], timeout=20)
-limit = rate_limit(client, policy="jobs", key=lambda request: request.path)
+one_at_a_time = rate_limit(client, policy="jobs", key=lambda request: request.path)
 urlpatterns = [
     path("page", rate_limit(client, policy="api", key=lambda _: 42)(lambda _: HttpResponse("tide"))),
-    path("cached", cache_page(60)(limit(lambda _: HttpResponse("tide")))),
-    path("unchanged", api_view()(limit(lambda _: Response("tide")))),
+    path("cached", cache_page(60)(one_at_a_time(lambda _: HttpResponse("tide")))),
+    path("unchanged", api_view()(one_at_a_time(lambda _: Response("tide")))),
 ]
-# An idle worker collects no cycles.
+# An idle worker collects no cycles, so the release of a permit must not depend on the collector.
 gc.disable()
 
 
-def begin(app, route, **options):
+def start_request(app, route, **options):
     """Returns the status and the body of a response, which is not closed yet."""
     statuses = []
     body = app(EnvironBuilder(route, **options).get_environ(), lambda status, _: statuses.append(status))
@@ -49,21 +55,25 @@ def begin(app, route, **options):
 
 class Frameworks(unittest.TestCase):
     def test_django_caches_or_replaces_a_response(self):
-        for route, headers, expected in [("/cached", {}, 200), ("/unchanged", {"If-None-Match": "*"}, 304)]:
-            status, body = begin(django_app, route, headers=headers)
+        kept_in_cache = ("/cached", {}, 200)
+        replaced_by_304 = ("/unchanged", {"If-None-Match": "*"}, 304)
+
+        for route, headers, expected in kept_in_cache, replaced_by_304:
+            status, body = start_request(django_app, route, headers=headers)
             body.close()
 
             self.assertEqual(status, expected)
-            self.assertTrue(client.check("jobs", route))
+            self.assertTrue(client.check("jobs", route), "the permit is free again")
 
     def test_flask_holds_the_permit_while_it_sends_a_file(self):
         app = Flask(__name__)
         limit_requests(app, client, policy="jobs", key=lambda _: "file")
         app.get("/")(lambda: send_file(__file__))
 
-        for server in {}, {"wsgi.file_wrapper": FileWrapper}:
-            _, body = begin(app, "/", environ_base=server)
-            self.assertEqual(type(body) is FileWrapper, bool(server))
+        # A server may offer a wrapper to send files faster. It must get that wrapper back.
+        for server_environ in {}, {"wsgi.file_wrapper": FileWrapper}:
+            _, body = start_request(app, "/", environ_base=server_environ)
+            self.assertEqual(type(body) is FileWrapper, bool(server_environ))
 
             # A release that is too early would come from the client's thread.
             time.sleep(0.2)
@@ -75,10 +85,11 @@ class Frameworks(unittest.TestCase):
     def test_a_browser_gets_a_page_and_a_key_may_be_a_number(self):
         flask_app = Flask(__name__)
         limit_requests(flask_app, client, policy="api", key=lambda _: 42)
+        # Use up the key "42", which both applications give as a number.
         self.assertTrue(client.check("api", "42", cost=3))
 
         for app in flask_app, django_app:
-            status, body = begin(app, "/page", headers={"Accept": "text/html"})
+            status, body = start_request(app, "/page", headers={"Accept": "text/html"})
             self.assertEqual(status, 429)
             self.assertIn(b"<h1>Too many requests. Try again in", b"".join(body))
 
@@ -92,6 +103,7 @@ class Frameworks(unittest.TestCase):
         app.add_url_rule("/automatic", "automatic", lambda: "tide")
         app.add_url_rule("/own", "own", lambda: "tide", methods=["OPTIONS"])
 
+        # The first request uses up the key. Flask answers the last by itself, so it is not limited.
         statuses = [app.test_client().options(route).status_code for route in ("/own", "/own", "/automatic")]
 
         self.assertEqual(statuses, [200, 429, 200])

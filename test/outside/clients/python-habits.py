@@ -1,4 +1,11 @@
-"""The parts of clients/python that clients/cases.yaml cannot describe. python.test.ts starts the service."""
+"""The parts of the Python client that clients/cases.yaml cannot describe, because they belong to Python.
+
+python.test.ts starts the service. Its policy "api" has 3 units for each key, or 10 under the plan "pro". "llm" has
+1,000 tokens, "jobs" has one permit, and "queue" passes one request an hour.
+
+The source "local" means that the service decided. Tests fake the network by replacing `_core.remote._post`, which
+sends each HTTP request. docs/start/python.md quotes some of the lines here.
+"""
 
 import asyncio
 import json
@@ -37,8 +44,17 @@ async def post(app, path, user):
     return sent[0]["status"], json.loads(sent[1]["body"])
 
 
+def pretend_queued_for(seconds):
+    """Makes the next call of this thread seem to have waited that long. After 5 s, a call is denied as overload."""
+    queued.since = time.monotonic() - seconds
+
+
 class Calls(unittest.TestCase):
+    """The blocking Client."""
+
     client = Client(URL, timeout=20)
+
+    # Plain calls and `with` blocks
 
     def test_the_calls_of_the_page(self):
         client, call_model = self.client, lambda: 300
@@ -49,11 +65,11 @@ class Calls(unittest.TestCase):
         with client.reserve("llm", "user:42", cost={"tokens": 800}) as reservation:
             if reservation.allowed:
                 client.settle(reservation, {"tokens": call_model()})
-        self.assertEqual(client.check("llm", "user:42", cost={"tokens": 0}).remaining, 700)
+        self.assertEqual(client.check("llm", "user:42", cost={"tokens": 0}).remaining, 1000 - 300)
 
     def test_a_placeholder_is_no_token(self):
         self.assertRaisesRegex(ValueError, "has a placeholder", Client, URL, token="${TOKEN}")
-        Client(URL, token="k${x}9!")
+        Client(URL, token="k${x}9!")  # a token may contain such characters
 
     def test_a_block_releases_its_permit_however_it_ends(self):
         with self.client.reserve("jobs", "a") as reservation:
@@ -81,13 +97,15 @@ class Calls(unittest.TestCase):
 
         self.assertEqual(child.exitcode, 0)
 
+    # Delays. A slow client is denied as overload. Only a silent service is an outage, in which checks fail open.
+
     def test_a_process_that_is_too_busy_denies_and_opens_no_circuit(self):
-        queued.since = time.monotonic() - 5.1
+        pretend_queued_for(5.1)
 
         with self.assertLogs("tidegate_client") as logs:
             decision = Client(URL, timeout=1).check("api", "busy")
 
-        self.assertEqual([one.message for one in logs.records], [_core.TOO_BUSY])
+        self.assertEqual([record.message for record in logs.records], [_core.TOO_BUSY])
         self.assertIs(decision.allowed, False)
         self.assertEqual(decision.source, "overload")
         self.assertEqual(decision.problem["status"], 503)
@@ -119,24 +137,30 @@ class Calls(unittest.TestCase):
         client = Client(URL, timeout=20)
         client.ping()
 
-        def post(*_):
+        def time_out_while_another_is_answered(*_):
+            # Deleting the fake restores the real method.
             del client._core.remote._post
-            queued.since = time.monotonic() - 3
+            pretend_queued_for(3)
             client.check("api", "has waited")
             raise NotSentError() from TimeoutError()
 
-        client._core.remote._post = post
+        client._core.remote._post = time_out_while_another_is_answered
         self.assertEqual(client.check("api", "unlucky").source, "overload")
 
     def test_a_lookup_that_hangs_ends_with_the_timeout(self):
-        over = threading.Event()
+        test_is_over = threading.Event()
 
-        with mock.patch("socket.getaddrinfo", lambda *_: over.wait() and []), self.assertLogs("tidegate_client"):
+        def hang(*_):
+            test_is_over.wait()
+            return []
+
+        with mock.patch("socket.getaddrinfo", hang), self.assertLogs("tidegate_client"):
             self.assertEqual(Client(URL).check("api", "lookup").source, "fail-open")
-        over.set()
+        test_is_over.set()
 
     def test_a_connection_that_was_closed_while_the_process_was_frozen_is_no_outage(self):
         self.client.check("api", "frozen", cost=3)
+        # Make the service close each idle connection, without the client noticing.
         for connection, _ in self.client._core.remote._endpoints[0].connections._idle:
             connection.sock.shutdown(socket.SHUT_WR)
             connection.sock.settimeout(20)
@@ -144,9 +168,12 @@ class Calls(unittest.TestCase):
 
         self.assertEqual({self.client.check("api", "frozen").source for _ in range(8)}, {"local"})
 
+    # Reservations. The keeper is the client's thread that extends open reservations, and retries settlements.
+
     def test_a_settlement_may_come_after_the_ttl(self):
         with mock.patch.object(self.client._core._keeper, "extend", wraps=self.client._core._keeper.extend) as extend:
             with self.client.reserve("llm", "slow", cost={"tokens": 8}, ttl=3) as reservation:
+                # The keeper extends three times in each ttl, so four extensions outlast it.
                 while extend.call_count < 4:
                     time.sleep(0.05)
                 self.assertTrue(self.client.settle(reservation, {"tokens": 300}))
@@ -162,9 +189,12 @@ class Calls(unittest.TestCase):
                 client._core.remote._post = mock.Mock(side_effect=OSError("cut"))
             client.close()
 
-        self.assertEqual([one.message for one in logs.records], [_keeper.RESERVATION_GONE, _keeper.SETTLEMENT_LOST])
+        messages = [record.message for record in logs.records]
+        self.assertEqual(messages, [_keeper.RESERVATION_GONE, _keeper.SETTLEMENT_LOST])
 
     def test_a_failed_extension_does_not_release_the_memory_of_a_later_settlement(self):
+        # The keeper gives up a hold whose extension has failed. In that very moment its settlement fails too, and is
+        # queued for a retry. The memory that is booked for the retry must stay booked.
         keeper = _keeper.Keeper(mock.Mock(), mock.Mock(), on_settled=mock.Mock())
         keeper._run = mock.Mock()  # no background calls
         hold = keeper.keep(URL, {"id": "a", "requests": [], "ttlMs": 60_000, "permitTtlMs": 0})
@@ -203,6 +233,8 @@ class Calls(unittest.TestCase):
 
         self.assertTrue(turn)
 
+    # Options. Mistakes show when a client or a middleware is created, and not at its first request.
+
     def test_wrong_options_are_rejected_at_once(self):
         wrong = {"url": "localhost:80", "token": "a\n", "timeout": 250, "on_service_failure": 1, "expected_clients": 0}
         for name, value in wrong.items():
@@ -217,6 +249,8 @@ class Calls(unittest.TestCase):
         self.assertRaisesRegex(TypeError, "AsyncClient here", rate_limit, self.client)
         self.assertRaisesRegex(TypeError, "got AsyncClient", wsgi.RateLimitMiddleware, None, client=Tasks.client)
 
+    # The middlewares for Flask and for any WSGI application.
+
     def test_the_user_of_a_flask_session(self):
         client, app = self.client, Flask(__name__)
 
@@ -229,7 +263,7 @@ class Calls(unittest.TestCase):
 
         responses = [browser.get("/") for _ in range(4)]
 
-        self.assertEqual([one.status_code for one in responses], [200, 200, 200, 429])
+        self.assertEqual([response.status_code for response in responses], [200, 200, 200, 429])
         self.assertIn("Retry-After", responses[3].headers)
         self.assertEqual(client.usage("api", "7").limits[0].used, 3)
 
@@ -237,9 +271,9 @@ class Calls(unittest.TestCase):
         client = Client("http://127.0.0.1:1", on_service_failure="allow")
         strict = Client("http://127.0.0.1:1", on_service_failure="deny")
 
-        for one, status in [(client, 200), (strict, 503)]:
+        for chosen, status in [(client, 200), (strict, 503)]:
             app = Flask(__name__)
-            limit_requests(app, one, policy="api")
+            limit_requests(app, chosen, policy="api")
             app.add_url_rule("/", "home", lambda: "Hello")
             self.assertEqual({app.test_client().get("/").status_code for _ in range(9)}, {status})
 
@@ -266,7 +300,7 @@ class Calls(unittest.TestCase):
 
 
 class Tasks(unittest.IsolatedAsyncioTestCase):
-    """Each test has another event loop, and all share the client."""
+    """The AsyncClient, with FastAPI. Each test has another event loop, and all share the client."""
 
     client = AsyncClient(URL, timeout=20)
 
@@ -279,6 +313,7 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
         def report() -> str:
             return "Done"
 
+        # A request costs 2 of 3 units. Those without a user share the count of their address.
         statuses = [(await post(app, "/report", user))[0] for user in (b"ada", b"ada", b"bob", None, None)]
         self.assertEqual(statuses, [200, 429, 200, 200, 429])
 
@@ -308,7 +343,7 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
 
     async def test_a_request_waits_for_its_turn_unless_it_is_skipped(self):
         for kind in "middleware", "dependency":
-            options = {"policy": "queue", "key": lambda _, key=kind: key, "skip": lambda one: one["path"] == "/free"}
+            options = {"policy": "queue", "key": lambda _, key=kind: key, "skip": lambda req: req["path"] == "/free"}
             app = FastAPI(dependencies=[Depends(rate_limit(self.client, **options))] if kind == "dependency" else [])
             if kind == "middleware":
                 app.add_middleware(asgi.RateLimitMiddleware, client=self.client, **options)
@@ -319,7 +354,8 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
                 for path in "/paid", "/free", "/paid":
                     self.assertEqual(await post(app, path, None), (200, "Done"))
 
-            self.assertEqual([round(one.args[0] / 3600) for one in fake.sleep.call_args_list], [0, 1])
+            # The hours that the two paid requests have slept.
+            self.assertEqual([round(call.args[0] / 3600) for call in fake.sleep.call_args_list], [0, 1])
 
     async def test_a_cancelled_task_returns_its_permit(self):
         entered = asyncio.Event()
@@ -348,11 +384,12 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
             return lambda _: asyncio.sleep(0, value)
 
         options = {"key": "async", "plan": "pro", "cost": 4, "skip": False}
-        limit = rate_limit(self.client, policy="api", **{name: returning(one) for name, one in options.items()})
+        functions = {name: returning(value) for name, value in options.items()}
+        limit = rate_limit(self.client, policy="api", **functions)
         app = FastAPI()
         app.post("/")(lambda decision=Depends(limit): [decision.key, decision.remaining])
 
-        self.assertEqual(await post(app, "/", None), (200, ["async", 6]))
+        self.assertEqual(await post(app, "/", None), (200, ["async", 10 - 4]))
 
     async def test_a_blocked_event_loop_is_no_outage(self):
         client = AsyncClient(URL, timeout=2)

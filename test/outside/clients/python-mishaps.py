@@ -1,4 +1,11 @@
-"""Calls of clients/python that are wrong, interrupted or abandoned. python.test.ts starts the service."""
+"""Calls of the Python client that are wrong, interrupted or abandoned. None of them may leave a permit behind.
+
+python.test.ts starts the service. Its policy "jobs" has one permit for each key, so a check shows whether that is
+free. A test that damages a client creates its own, the `victim`, and observes it through the shared `client`.
+
+The keeper is the client's thread that retries a settlement without an answer, which is called pending. Tests fake
+the network by replacing `_core.remote._post`, which sends each HTTP request.
+"""
 
 import asyncio
 import dataclasses
@@ -21,6 +28,24 @@ URL = os.environ["URL"]
 client = Client(URL, timeout=20)
 
 
+def cut_network(victim):
+    """Returns a patch under which each request of this client fails."""
+    return mock.patch.object(victim._core.remote, "_post", side_effect=OSError("cut"))
+
+
+def without_retries():
+    """Returns a patch under which the keeper retries no settlement during a test."""
+    return mock.patch("tidegate_client._reservations.keeper.RETRY_SECONDS", 3600)
+
+
+def client_in_outage():
+    """Returns a client that knows the policies, has lost the service, and so counts by itself."""
+    victim = Client(URL, timeout=20, on_service_failure="local")
+    victim.ping()
+    victim._core.remote._post = mock.Mock(side_effect=OSError("cut"))
+    return victim
+
+
 def wait_for_permit(key):
     with client.schedule("jobs", key, max_wait=30) as turn:
         assert turn, "the permit is still held"
@@ -28,6 +53,7 @@ def wait_for_permit(key):
 
 class Mishaps(unittest.TestCase):
     def test_a_value_that_json_lacks_is_a_mistake_and_opens_no_circuit(self):
+        # Nine calls, of which five would open the circuit if they counted as failures.
         for value in [math.inf, math.nan, decimal.Decimal(5)] * 3:
             limits = [{"algorithm": "fixed-window", "limit": value, "window": "1m"}]
             self.assertRaisesRegex(TidegateError, "finite numbers", client.check, "api", "json", limits=limits)
@@ -40,28 +66,29 @@ class Mishaps(unittest.TestCase):
         self.assertEqual(decision.source, "local")
 
     def test_a_settlement_that_is_interrupted_is_sent_again(self):
-        own = Client(URL, timeout=20)
+        victim = Client(URL, timeout=20)
 
         with (
-            own.reserve("jobs", "interrupted") as reservation,
-            mock.patch.object(own._core.remote, "_post", side_effect=KeyboardInterrupt),
-            mock.patch("tidegate_client._reservations.keeper.RETRY_SECONDS", 3600),
+            victim.reserve("jobs", "interrupted") as reservation,
+            mock.patch.object(victim._core.remote, "_post", side_effect=KeyboardInterrupt),
+            without_retries(),
         ):
-            self.assertRaises(KeyboardInterrupt, own.settle, reservation)
-        own.close()
+            self.assertRaises(KeyboardInterrupt, victim.settle, reservation)
+        victim.close()
 
         self.assertTrue(client.check("jobs", "interrupted"))
 
     def test_a_forked_worker_that_is_terminated_releases_its_permit(self):
-        def before_work(own):
-            # The second of these checks follows the reservation.
-            terminated = mock.patch("tidegate_client._waiting.job.Job._raise_if_closed", side_effect=[None, SystemExit])
-            with terminated, own.schedule("jobs", "terminated"):
+        def before_work(victim):
+            # A job checks for a closed client before and after it reserves. The second time, the worker exits.
+            closed_check = "tidegate_client._waiting.job.Job._raise_if_closed"
+            terminated = mock.patch(closed_check, side_effect=[None, SystemExit])
+            with terminated, victim.schedule("jobs", "terminated"):
                 pass
 
-        def in_settlement(own):
-            remote = own._core.remote
-            with own.reserve("jobs", "terminated"):
+        def in_settlement(victim):
+            remote = victim._core.remote
+            with victim.reserve("jobs", "terminated"):
                 remote._post = mock.Mock(wraps=remote._post, side_effect=[SystemExit, mock.DEFAULT])
 
         for work in before_work, in_settlement:
@@ -71,35 +98,37 @@ class Mishaps(unittest.TestCase):
                 self.assertTrue(client.check("jobs", "terminated"))
 
     def test_a_job_behind_an_older_one_rests_but_not_beyond_max_wait(self):
-        own = Client(URL, timeout=20)
+        victim = Client(URL, timeout=20)
         body = {"policy": "jobs", "key": "rests"}
+        # Two jobs ask for a held permit. The service tells the younger one to rest before it asks again.
         with client.reserve("jobs", "rests"):
             for name, waited_ms in ("older", 600_000), ("younger", 60_000):
                 waiter = {"id": name, "waitedMs": waited_ms, "keepMs": [10_000]}
-                url, answer = own._core.remote.call("reserve", body | {"waiter": waiter})
+                url, answer = victim._core.remote.call("reserve", body | {"waiter": waiter})
 
         # From now on, each call gets the answer of the younger job.
-        own._core.remote.call = lambda *_: (url, answer)
+        victim._core.remote.call = lambda *_: (url, answer)
         rest_seconds = answer["result"]["restMs"] / 1000
 
         for max_wait, pause in [(math.inf, rest_seconds), (0.25, 0.25)]:
             with mock.patch("tidegate_client._waiting.job.Job._time_left", return_value=max_wait):
-                steps = own._core.find_turn(body, max_wait, wake=mock.Mock(), abandon=mock.Mock())
+                # This generator yields the seconds to sleep before each attempt.
+                steps = victim._core.find_turn(body, max_wait, wake=mock.Mock(), abandon=mock.Mock())
                 self.assertEqual([next(steps), next(steps)], [0, pause])
                 steps.close()
 
     def test_close_does_not_cut_short_a_job_of_its_own_thread(self):
-        own = Client(URL, timeout=20)
-        with own.schedule("jobs", "closing"):
-            own.close(0)
+        victim = Client(URL, timeout=20)
+        with victim.schedule("jobs", "closing"):
+            victim.close(0)
             self.assertFalse(client.check("jobs", "closing"))
         self.assertTrue(client.check("jobs", "closing"))
 
     def test_a_wrong_settlement_that_is_sent_again_still_releases_its_permit(self):
-        own = Client(URL, timeout=20)
-        with own.reserve("jobs", "wrong") as reservation:
-            with mock.patch.object(own._core.remote, "_post", side_effect=OSError("cut")):
-                self.assertTrue(own.settle(reservation, used=[1, 1]).pending)
+        victim = Client(URL, timeout=20)
+        with victim.reserve("jobs", "wrong") as reservation:
+            with cut_network(victim):
+                self.assertTrue(victim.settle(reservation, used=[1, 1]).pending)
         wait_for_permit("wrong")
 
     def test_the_end_of_the_process_sends_a_pending_settlement(self):
@@ -120,9 +149,9 @@ class Mishaps(unittest.TestCase):
 
     def test_the_end_of_a_child_of_multiprocessing_sends_a_pending_settlement(self):
         def work():
-            mock.patch("tidegate_client._reservations.keeper.RETRY_SECONDS", 3600).start()
+            without_retries().start()
             with client.reserve("jobs", "child") as reservation:
-                with mock.patch.object(client._core.remote, "_post", side_effect=OSError("cut")):
+                with cut_network(client):
                     assert client.settle(reservation).pending
 
         child = multiprocessing.get_context("fork").Process(target=work)
@@ -140,6 +169,7 @@ class Mishaps(unittest.TestCase):
         def collect():
             chunks = stream()
             next(chunks)
+            # Dropping the generator ends its block, which must not wait for these locks.
             with client._core.queues._lock, client._core.remote._endpoints[0].circuit._lock:
                 del chunks
 
@@ -151,11 +181,12 @@ class Mishaps(unittest.TestCase):
         wait_for_permit("collected")
 
     def test_a_task_that_is_collected_releases_its_permit_without_an_executor(self):
-        own = AsyncClient(URL, timeout=20)
+        victim = AsyncClient(URL, timeout=20)
 
         async def work():
-            async with own.schedule("jobs", "dropped"):
-                own._async_core.settler._pool._executor.shutdown()
+            async with victim.schedule("jobs", "dropped"):
+                # Python closes a collected task with GeneratorExit, perhaps when no thread can be started.
+                victim._async_core.settler._pool._executor.shutdown()
                 raise GeneratorExit
 
         async def drop():
@@ -166,37 +197,34 @@ class Mishaps(unittest.TestCase):
         wait_for_permit("dropped")
 
     def test_a_short_list_of_costs_releases_all_permits_in_an_outage(self):
-        own = Client(URL, timeout=20, on_service_failure="local")
-        own.ping()
-        own._core.remote._post = mock.Mock(side_effect=OSError("cut"))
+        victim = client_in_outage()
 
-        with own.reserve([{"policy": "api", "key": "short"}, {"policy": "jobs", "key": "short"}]) as reservation:
-            own.settle(reservation, [1])
+        requests = [{"policy": "api", "key": "short"}, {"policy": "jobs", "key": "short"}]
+        with victim.reserve(requests) as reservation:
+            victim.settle(reservation, [1])
 
-        self.assertTrue(own.check("jobs", "short"))
+        self.assertTrue(victim.check("jobs", "short"))
 
     def test_a_client_that_is_dropped_closes_its_connections(self):
-        own = Client(URL, timeout=20)
-        own.ping()
-        ((connection, _),) = own._core.remote._endpoints[0].connections._idle
+        victim = Client(URL, timeout=20)
+        victim.ping()
+        ((connection, _),) = victim._core.remote._endpoints[0].connections._idle
 
-        del own
+        del victim
 
         self.assertIsNone(connection.sock)
 
     def test_a_decision_of_the_fallback_can_become_a_dictionary(self):
-        own = Client(URL, timeout=20, on_service_failure="local")
-        own.ping()
-        own._core.remote._post = mock.Mock(side_effect=OSError("cut"))
+        victim = client_in_outage()
 
-        fields = dataclasses.asdict(own.check("api", "copied"))
+        fields = dataclasses.asdict(victim.check("api", "copied"))
 
         self.assertEqual(fields["source"], "fallback")
 
     def test_a_burst_that_hangs_after_its_first_answers_is_denied(self):
-        own = AsyncClient(URL, timeout=60)
-        own._sync.ping()
-        remote = own._core.remote
+        victim = AsyncClient(URL, timeout=60)
+        victim._sync.ping()
+        remote = victim._core.remote
         post = remote._post
         in_flight = threading.Barrier(MAX_IN_FLIGHT // MAX_CALLS)
         answered = threading.Event()
@@ -210,27 +238,28 @@ class Mishaps(unittest.TestCase):
             raise TimeoutError
 
         async def burst():
-            return await asyncio.gather(*(own.check("api", f"hangs{at}") for at in range(MAX_IN_FLIGHT)))
+            return await asyncio.gather(*(victim.check("api", f"hangs{at}") for at in range(MAX_IN_FLIGHT)))
 
         remote._post = hang
-        self.assertEqual({one.source for one in asyncio.run(burst())}, {"overload"})
+        self.assertEqual({decision.source for decision in asyncio.run(burst())}, {"overload"})
 
         remote._post = post
-        self.assertEqual(own._sync.check("api", "hangs").source, "local")
+        self.assertEqual(victim._sync.check("api", "hangs").source, "local")
 
     def test_the_settlement_of_a_cancelled_task_is_charged(self):
-        own = AsyncClient(URL, timeout=20)
+        victim = AsyncClient(URL, timeout=20)
 
+        # The settlement with the real cost is slow. The one at the end of the block must not overtake it.
         def slowly(reservation, used, **options):
             time.sleep(0.2 if used else 0)
-            return _core.Core.settle(own._core, reservation, used, **options)
+            return _core.Core.settle(victim._core, reservation, used, **options)
 
         async def work():
-            async with own.reserve("llm", "cancelled", cost={"tokens": 1}) as reservation:
+            async with victim.reserve("llm", "cancelled", cost={"tokens": 1}) as reservation:
                 asyncio.current_task().cancel()
-                await own.settle(reservation, {"tokens": 30})
+                await victim.settle(reservation, {"tokens": 30})
 
-        own._core.settle = slowly
+        victim._core.settle = slowly
 
         self.assertRaises(asyncio.CancelledError, asyncio.run, work())
         self.assertEqual(client.usage("llm", "cancelled").limits[0].used, 30)

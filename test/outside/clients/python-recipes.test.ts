@@ -1,14 +1,19 @@
-// Follows the recipes for Python word for word, and the part of its page about Django.
+// Follows docs/recipes/python.md word for word, and then the part of docs/start/python.md about Django.
+//
+// Both run in one terminal, against one service. `block(text)` returns the first code block of a page that contains
+// the text, which may be a file, a command or the expected output.
 
 import assert from "node:assert/strict";
 import { followPage } from "tidegate-test-support/follow-page";
+import type { Terminal } from "tidegate-test-support/terminal";
 import { test } from "vitest";
 import { PYTHON } from "./drivers.ts";
 
+/** The command for a shell. */
 const python = PYTHON.map((word) => `'${word}'`).join(" ");
 
 /** Prints the key of a signed-in user, and that of an anonymous one. */
-const DJANGO = `
+const DJANGO_PROGRAM = `
 import django
 from django.conf import settings
 settings.configure()
@@ -24,7 +29,7 @@ for name in "grace", "":
 `;
 
 /** Prints the keys of three requests: with a right token, with a wrong one, and without any. */
-const REST_FRAMEWORK = `
+const TOKEN_PROGRAM = `
 import django
 from django.conf import settings
 settings.configure(
@@ -53,9 +58,28 @@ for value in f"Token {token}", "Token wrong", "":
     print(Client().get("/", headers={"Authorization": value}).wsgi_request.rate_limit.key)
 `;
 
+/** The page's limit counts a user by name, and anybody else by address. */
+async function assertDjangoKeys(
+  terminal: Terminal,
+  block: (text: string) => string,
+): Promise<void> {
+  const djangoLimit = block("tidegate_client.django import");
+  await terminal.write("limits.py", djangoLimit);
+  await terminal.write("views.py", DJANGO_PROGRAM);
+  assert.equal(await terminal.run(`${python} views.py`), "grace\n127.0.0.1\n");
+
+  // Django's middleware does not know the user of a token, until the page's `user_of` is added.
+  await terminal.write("api.py", TOKEN_PROGRAM);
+  assert.equal(await terminal.run(`${python} api.py`), "127.0.0.1\n".repeat(3));
+
+  await terminal.write("limits.py", djangoLimit + block("def user_of"));
+  assert.equal(await terminal.run(`${python} api.py`), "ada\n127.0.0.1\n127.0.0.1\n");
+}
+
 test("the recipes print their results, and the admin commands still work", () =>
   followPage("docs/recipes/python.md", async (terminal, block) => {
     await terminal.write("tidegate.yaml", block("policies:"));
+    // The page's block has three lines. The token goes to a file, for the admin command below.
     const [newToken, printToken, serve] = block("tidegate serve")
       .replaceAll("npx ", "")
       .split("\n");
@@ -63,20 +87,10 @@ test("the recipes print their results, and the admin commands still work", () =>
 
     await terminal.write("recipes.py", block("def log_in") + block("def spend"));
     assert.equal(await terminal.run(`${python} recipes.py`), block("429 429") + block("pro 801"));
+    // The busiest keys belong to the policies that the recipes have used.
     assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
 
-    // The programs of the start page run in the same terminal, against the same service.
-    await followPage("docs/start/python.md", async (_, startBlock) => {
-      const djangoLimit = startBlock("tidegate_client.django import");
-      await terminal.write("limits.py", djangoLimit);
-      await terminal.write("views.py", DJANGO);
-      assert.equal(await terminal.run(`${python} views.py`), "grace\n127.0.0.1\n");
-
-      // Django's middleware does not know the user of a token, until the page's `user_of` is added.
-      await terminal.write("api.py", REST_FRAMEWORK);
-      assert.equal(await terminal.run(`${python} api.py`), "127.0.0.1\n".repeat(3));
-
-      await terminal.write("limits.py", djangoLimit + startBlock("def user_of"));
-      assert.equal(await terminal.run(`${python} api.py`), "ada\n127.0.0.1\n127.0.0.1\n");
-    });
+    await followPage("docs/start/python.md", (_, startBlock) =>
+      assertDjangoKeys(terminal, startBlock),
+    );
   }));

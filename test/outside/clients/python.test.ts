@@ -1,4 +1,7 @@
-// The parts of clients/python that are not in the table of cases: its page, its types, forks, and Python's own habits.
+// The Python client, apart from the shared cases of cases.test.ts: its start page, its types, and its own tests.
+//
+// Most of those are written in Python, in the files python-*.py beside this one. They share the service that starts
+// here, and find it through the variable URL. Its limits hardly refill, so the counts are exact.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -27,25 +30,29 @@ policies:
 `);
 afterAll(() => service.stop());
 
-const [program, ...python] = PYTHON as [string, ...string[]];
+const [program, ...pythonArgs] = PYTHON as [string, ...string[]];
 const env = { ...process.env, URL: `http://127.0.0.1:${service.httpPort}` };
 
 /** Runs Python in a folder of the repository, and fails with its output. */
-async function run(folder: string, ...command: string[]): Promise<void> {
+async function runPython(folder: string, ...command: string[]): Promise<void> {
   const options = { cwd: join(ROOT, folder), env };
-  await promisify(execFile)(program, [...python, ...command], options).catch((error) =>
+  await promisify(execFile)(program, [...pythonArgs, ...command], options).catch((error) =>
     assert.fail(error.stdout + error.stderr),
   );
 }
 
-// The installation of the page waits for the network, so the others run meanwhile, one at a time.
+const runTestFile = (file: string) => runPython("test/outside/clients", file);
+const runTool = (...command: string[]) => runPython("clients/python", "-m", ...command);
+
+// The first test mostly waits for pip. With two places, the others run one at a time beside it.
 describe("the Python client", { concurrent: true }, () => {
   runAtMost(2);
 
   test("docs/start/python.md leads to a 429", () =>
     followPage("docs/start/python.md", async (terminal, block) => {
-      // Only the packages of the page, without the time to compile all their modules.
+      // Use only the packages that the page installs, and save the time to compile their modules.
       const isolate = "unset PYTHONPATH; export PIP_COMPILE=0\n";
+      // The page expects a clone of the repository in the folder "tidegate".
       symlinkSync(ROOT, join(terminal.directory, "tidegate"));
       await terminal.run(isolate + block("pip install"));
       await terminal.run("ls .venv/lib/*/site-packages/tidegate_client/py.typed");
@@ -59,38 +66,36 @@ describe("the Python client", { concurrent: true }, () => {
     }));
 
   test("passes strict mypy and ruff", async () => {
-    await run("clients/python", "-m", "mypy", "--cache-dir=/dev/null", "src");
-    await run("clients/python", "-m", "ruff", "check", "--no-cache");
-    await run("clients/python", "-m", "ruff", "format", "--no-cache", "--diff");
+    await runTool("mypy", "--cache-dir=/dev/null", "src");
+    await runTool("ruff", "check", "--no-cache");
+    await runTool("ruff", "format", "--no-cache", "--diff");
   });
 
-  test("has the habits of Python", () => run("test/outside/clients", "python-habits.py"));
+  test("has the habits of Python", () => runTestFile("python-habits.py"));
 
   test("keeps its reservations right if a call is interrupted or wrong", () =>
-    run("test/outside/clients", "python-mishaps.py"));
+    runTestFile("python-mishaps.py"));
 
   test("probes in the background, as long as the client and its process run", () =>
-    run("test/outside/clients", "python-probes.py"));
+    runTestFile("python-probes.py"));
 
-  test("keeps limits apart in a full fallback", () =>
-    run("test/outside/clients", "python-fallback.py"));
+  test("keeps limits apart in a full fallback", () => runTestFile("python-fallback.py"));
 
-  test("sends concurrent checks together", () => run("test/outside/clients", "python-batches.py"));
+  test("sends concurrent checks together", () => runTestFile("python-batches.py"));
 
   test("keeps the order and the permits of jobs that call at once", () =>
-    run("test/outside/clients", "python-send-window.py"));
+    runTestFile("python-send-window.py"));
 
-  test("leaves the features of Flask and Django alone", () =>
-    run("test/outside/clients", "python-frameworks.py"));
+  test("leaves the features of Flask and Django alone", () => runTestFile("python-frameworks.py"));
 
   test("counts the right caller, and warns about set-ups that do not", () =>
-    run("test/outside/clients", "python-callers.py"));
+    runTestFile("python-callers.py"));
 
   test("shares one limit among the workers that gunicorn forks", async (t) => {
     const address = `127.0.0.1:${await freePort()}`;
     // Each request ends its worker, so the next one meets a new fork.
     const options = `-m gunicorn --preload --max-requests=1 --no-control-socket -b ${address} flask-app:app`;
-    const server = spawn(program, [...python, ...options.split(" ")], {
+    const server = spawn(program, [...pythonArgs, ...options.split(" ")], {
       cwd: import.meta.dirname,
       env,
     });
@@ -102,7 +107,7 @@ describe("the Python client", { concurrent: true }, () => {
     server.stderr.on("data", (text) => (log += text));
     await eventually(() => assert.match(log, /Listening/));
 
-    // The body of an allowed response is the id of its worker's process.
+    // Four workers share the 3 units. An allowed response has the id of its worker's process, so all bodies differ.
     const bodies = new Set<string>();
     for (const status of [200, 200, 200, 429]) {
       const response = await fetch(`http://${address}`);

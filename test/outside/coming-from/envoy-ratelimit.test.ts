@@ -1,5 +1,9 @@
-// The "Features" of docs/coming-from/envoy-ratelimit.md, beside envoyproxy/ratelimit. Both services get the same
-// file, variables and calls of /json.
+// Checks the "Features" of docs/coming-from/envoy-ratelimit.md against the real envoyproxy/ratelimit.
+//
+// Both services get the same file of rules, the same variables and the same calls of /json. A call has descriptors,
+// which are lists of keys and values that select a rule. Its answer is written as "200, OK 1/2 YEAR": the HTTP status,
+// and for each descriptor its code, the units left and the limit. Most rules count by the year, so their windows
+// outlast the tests.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -55,7 +59,7 @@ interface Status {
 }
 
 /** Starts both services on one Redis. Returns their addresses, the original's first. */
-async function startBoth(scope: Scope) {
+async function startServices(scope: Scope) {
   const redis = await startRedis();
   scope.onTestFinished(() => redis.stop());
   const variables = {
@@ -63,16 +67,17 @@ async function startBoth(scope: Scope) {
     REDIS_URL: `127.0.0.1:${redis.port}`,
     USE_PROMETHEUS: "true",
   };
-  const own = await startRatelimit(scope, RULES, variables);
+  const tidegate = await startRatelimit(scope, RULES, variables);
 
   const [PORT, GRPC_PORT, DEBUG_PORT, metrics] = await inTurn(
     [1, 2, 3, 4],
     async () => `${await freePort()}`,
   );
+  // The original reads its rules from RUNTIME_ROOT/ratelimit/config, which is where Tidegate's file lies.
   const env = {
     ...variables,
     PATH: process.env.PATH,
-    RUNTIME_ROOT: join(dirname(own.file), "../.."),
+    RUNTIME_ROOT: join(dirname(tidegate.file), "../.."),
     RUNTIME_SUBDIRECTORY: "ratelimit",
     RUNTIME_WATCH_ROOT: "false",
     USE_STATSD: "false",
@@ -82,30 +87,33 @@ async function startBoth(scope: Scope) {
     GRPC_PORT,
     DEBUG_PORT,
   };
+  // This is the name of the original's program.
   const original = spawn("service_cmd", { env, stdio: "ignore" });
   scope.onTestFinished(() => {
     original.kill("SIGKILL");
   });
 
-  const urls = [`http://127.0.0.1:${PORT}`, own.url("http")];
+  const urls = [`http://127.0.0.1:${PORT}`, tidegate.url("http")];
   const health = () => inTurn(urls, async (url) => (await fetch(`${url}/healthcheck`)).status);
   await eventually(async () => assert.deepEqual(await health(), [200, 200]));
   return {
     redis,
     urls,
     health,
-    metricUrls: [`http://127.0.0.1:${metrics}`, own.url("prometheus")],
+    metricUrls: [`http://127.0.0.1:${metrics}`, tidegate.url("prometheus")],
   };
 }
 
-/** Sends a call. Its descriptors are written as "key=value,key=value key=value". `more` is added to each. */
-async function send(url: string, descriptors: string, more: object = {}) {
+/** Sends a call. Its descriptors are written as "key=value,key=value key=value". Each gets the extra fields. */
+async function send(url: string, descriptors: string, extraFields: object = {}) {
   const entriesOf = (text: string) =>
     text.split(",").map((entry) => ({ key: entry.split("=")[0], value: entry.split("=")[1] }));
-  const all = descriptors.split(" ").map((text) => ({ entries: entriesOf(text), ...more }));
+  const parsed = descriptors
+    .split(" ")
+    .map((text) => ({ entries: entriesOf(text), ...extraFields }));
   const response = await fetch(`${url}/json`, {
     method: "POST",
-    body: JSON.stringify({ domain: "edge", descriptors: all }),
+    body: JSON.stringify({ domain: "edge", descriptors: parsed }),
   });
   const text = await response.text();
   const statuses: Status[] = response.status !== 400 ? JSON.parse(text).statuses : [];
@@ -113,7 +121,7 @@ async function send(url: string, descriptors: string, more: object = {}) {
 }
 
 /** The descriptors of a call as `send` takes them, alone or with more fields for each. */
-type Call = string | [descriptors: string, more: object];
+type Call = string | [descriptors: string, extraFields: object];
 
 /** Returns the code, the units left and the limit of a descriptor, such as "OK 1/2 YEAR". */
 function textOf({ code, limitRemaining = 0, currentLimit: limit }: Status): string {
@@ -134,7 +142,7 @@ function answersOf(url: string, calls: readonly Call[]): Promise<string[]> {
 const thrice = (call: Call): Call[] => [call, call, call];
 const OVERRIDE = { limit: { requestsPerUnit: 1, unit: "YEAR" } };
 
-/** Calls with equal answers, and the last of these. */
+/** Both services give the same answers to these calls. `last` is the answer to the last call. */
 const ALIKE: { feature: string; calls: Call[]; last: string }[] = [
   {
     feature: "a key, with an anchor",
@@ -176,61 +184,70 @@ const ALIKE: { feature: string; calls: Call[]; last: string }[] = [
 ];
 
 /** Calls whose last answers differ. */
-const DIFFERENT: { feature: string; calls: Call[]; last: { original: string; own: string } }[] = [
+const DIFFERENT: {
+  feature: string;
+  calls: Call[];
+  last: { original: string; tidegate: string };
+}[] = [
   {
+    // The original reports the largest 32-bit number as left.
     feature: "unlimited",
     calls: ["open=a"],
-    last: { original: "200, OK 4294967295/0", own: "200, OK 0/0" },
+    last: { original: "200, OK 4294967295/0", tidegate: "200, OK 0/0" },
   },
   {
+    // The third call is denied for "user". Only the original charges "other" for it.
     feature: "a denied request",
     calls: ["user=e", "user=e", "user=e other=e", "other=e"],
-    last: { original: "200, OK 0/2 YEAR", own: "200, OK 1/2 YEAR" },
+    last: { original: "200, OK 0/2 YEAR", tidegate: "200, OK 1/2 YEAR" },
   },
   {
+    // The limit is used up, and only the original allows a call without a cost.
     feature: "hits_addend: 0",
     calls: ["user=f", "user=f", ["user=f", { hitsAddend: 0 }]],
-    last: { original: "200, OK 0/2 YEAR", own: "429, OVER_LIMIT 0/2 YEAR" },
+    last: { original: "200, OK 0/2 YEAR", tidegate: "429, OVER_LIMIT 0/2 YEAR" },
   },
   {
+    // The original joins keys and values with _, so both calls share a count.
     feature: "values with _",
     calls: ["plan=x_user_y,user=z", "plan=x,user=y_user_z"],
-    last: { original: "200, OK 0/2 YEAR", own: "200, OK 1/2 YEAR" },
+    last: { original: "200, OK 0/2 YEAR", tidegate: "200, OK 1/2 YEAR" },
   },
   {
+    // Only the original takes it for a wildcard.
     feature: "* in a key",
     calls: ["starry=a"],
-    last: { original: "200, OK 1/2 YEAR", own: "200, OK 0/0" },
+    last: { original: "200, OK 1/2 YEAR", tidegate: "200, OK 0/0" },
   },
 ];
 
 describe("the features of envoyproxy/ratelimit", () => {
   const scope = suiteScope();
-  let both: Awaited<ReturnType<typeof startBoth>>;
+  let services: Awaited<ReturnType<typeof startServices>>;
   beforeAll(async () => {
-    both = await startBoth(scope);
+    services = await startServices(scope);
   });
 
   for (const { feature, calls, last } of ALIKE) {
     test(`alike: ${feature}`, async () => {
-      const [original, own] = await inTurn(both.urls, (url) => answersOf(url, calls));
+      const [original, tidegate] = await inTurn(services.urls, (url) => answersOf(url, calls));
 
-      assert.deepEqual(own, original);
-      assert.equal(own!.at(-1), last);
+      assert.deepEqual(tidegate, original);
+      assert.equal(tidegate!.at(-1), last);
     });
   }
 
   for (const { feature, calls, last } of DIFFERENT) {
     test(`different: ${feature}`, async () => {
-      const [original, own] = await inTurn(both.urls, (url) => answersOf(url, calls));
+      const [original, tidegate] = await inTurn(services.urls, (url) => answersOf(url, calls));
 
-      assert.deepEqual({ original: original!.at(-1), own: own!.at(-1) }, last);
+      assert.deepEqual({ original: original!.at(-1), tidegate: tidegate!.at(-1) }, last);
     });
   }
 
   test("the windows of all units are counted from 1970", async () => {
     for (const [unit, seconds] of Object.entries(UNIT_SECONDS)) {
-      for (const url of both.urls) {
+      for (const url of services.urls) {
         const sentAt = Math.floor(Date.now() / 1_000);
         const { statuses } = await send(url, `${unit}=a`);
 
@@ -244,13 +261,17 @@ describe("the features of envoyproxy/ratelimit", () => {
   });
 
   test("the metrics of a rule are equal, except that a denied cost is over the limit in full", async () => {
+    // Of a limit of 10, the units above 8 are near it. The last cost is denied: the original books its tenth unit as
+    // near and two as over, while Tidegate books all three as over.
     const calls = [7, 2, 3].map((hitsAddend): Call => ["counted=a", { hitsAddend }]);
-    await inTurn(both.urls, (url) => answersOf(url, calls));
+    await inTurn(services.urls, (url) => answersOf(url, calls));
 
     const countsAt = async (url: string) => {
       const series = [...readSeries(await (await fetch(`${url}/metrics`)).text())];
       const count = (name: string) =>
-        series.find(([one]) => one.includes(`_${name}{`) && one.includes("counted_a"))?.[1];
+        series.find(
+          ([seriesName]) => seriesName.includes(`_${name}{`) && seriesName.includes("counted_a"),
+        )?.[1];
       return {
         total: count("total_hits"),
         within: count("within_limit"),
@@ -259,18 +280,18 @@ describe("the features of envoyproxy/ratelimit", () => {
       };
     };
     await eventually(async () => {
-      const [original, own] = await inTurn(both.metricUrls, countsAt);
+      const [original, tidegate] = await inTurn(services.metricUrls, countsAt);
       assert.deepEqual(original, { total: 12, within: 9, near: 2, over: 2 });
-      assert.deepEqual(own, { total: 12, within: 9, near: 1, over: 3 });
+      assert.deepEqual(tidegate, { total: 12, within: 9, near: 1, over: 3 });
     });
   });
 
   test("without Redis, calls fail and the health check passes", async () => {
-    process.kill(both.redis.pid, "SIGKILL");
+    process.kill(services.redis.pid, "SIGKILL");
 
-    const [original, own] = await inTurn(both.urls, (url) => answersOf(url, ["user=h"]));
+    const [original, tidegate] = await inTurn(services.urls, (url) => answersOf(url, ["user=h"]));
 
-    assert.deepEqual({ original, own }, { original: ["400"], own: ["400"] });
-    assert.deepEqual(await both.health(), [200, 200]);
+    assert.deepEqual({ original, tidegate }, { original: ["400"], tidegate: ["400"] });
+    assert.deepEqual(await services.health(), [200, 200]);
   });
 });

@@ -1,4 +1,8 @@
-"""The rows of docs/coming-from/slowapi.md. slowapi.test.ts starts the service."""
+"""Checks each difference that docs/coming-from/slowapi.md names, against slowapi and Django REST framework.
+
+slowapi.test.ts starts the service. Its policies "slowapi" (a fixed window) and "throttle" (a sliding log) both
+allow two requests an hour, and "month" is a calendar window.
+"""
 
 import os
 import threading
@@ -14,7 +18,7 @@ from fastapi.testclient import TestClient
 from slowapi import Limiter
 from slowapi.util import get_remote_address
 from tidegate_client import AsyncClient, Client
-from tidegate_client import django as ours
+from tidegate_client import django as tidegate_django
 from tidegate_client.fastapi import rate_limit
 
 settings.configure(INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes"])
@@ -30,50 +34,68 @@ from rest_framework.views import APIView
 
 URL = os.environ["URL"]
 client = Client(URL, timeout=20)
+CLOSED_PORT = "127.0.0.1:1"
+HOUR_SECONDS = 3600
 
 
-def statuses(paths, limiter=None, url=URL, **options):
-    """Requests /items/C for each character C of `paths`, under slowapi's `limiter` or else under Tidegate."""
+def item(request: Request):
+    return "item"
 
-    def item(request: Request):
-        return "item"
 
+def get_items(app, item_ids):
+    """Requests /items/ID for each id, and returns the statuses."""
+    return [TestClient(app, raise_server_exceptions=False).get(f"/items/{id}").status_code for id in item_ids]
+
+
+def slowapi_statuses(item_ids, limiter):
     app = FastAPI()
-    if limiter:
-        app.get("/items/{id}")(limiter.limit("2/hour")(item))
-    else:
-        limit = rate_limit(AsyncClient(url, timeout=20), policy="throttle", **options)
-        app.get("/items/{id}", dependencies=[Depends(limit)])(item)
-    return [TestClient(app, raise_server_exceptions=False).get(f"/items/{one}").status_code for one in paths]
+    app.get("/items/{id}")(limiter.limit("2/hour")(item))
+    return get_items(app, item_ids)
+
+
+def tidegate_statuses(item_ids, url=URL, **options):
+    app = FastAPI()
+    limit = rate_limit(AsyncClient(url, timeout=20), policy="throttle", **options)
+    app.get("/items/{id}", dependencies=[Depends(limit)])(item)
+    return get_items(app, item_ids)
+
+
+def limit_by_user():
+    """Returns Tidegate's decorator for a Django view."""
+    return tidegate_django.rate_limit(client, policy="throttle", key=lambda request: request.user.username)
 
 
 class Throttle(UserRateThrottle):
     rate = "2/hour"
 
 
-class Rows(unittest.TestCase):
+class ComparedWithSlowapi(unittest.TestCase):
     def test_each_url_has_its_own_count(self):
         apart = [200, 200, 429, 200]
-        self.assertEqual(statuses("1112", Limiter(get_remote_address)), apart)
-        self.assertEqual(statuses("1112"), [200, 200, 429, 429])
-        self.assertEqual(statuses("1112", key=lambda request: request.url.path), apart)
+        self.assertEqual(slowapi_statuses([1, 1, 1, 2], Limiter(get_remote_address)), apart)
+        self.assertEqual(tidegate_statuses([1, 1, 1, 2]), [200, 200, 429, 429])
+        self.assertEqual(tidegate_statuses([1, 1, 1, 2], key=lambda request: request.url.path), apart)
 
     def test_a_window_starts_with_the_first_request(self):
         limiter, before = Limiter(get_remote_address), time.time()
-        statuses("1", limiter)
-        (theirs,) = limiter._storage.expirations.values()
-        self.assertTrue(before <= theirs - 3600 <= time.time())
+        slowapi_statuses([1], limiter)
+        (window_end,) = limiter._storage.expirations.values()
+        self.assertTrue(before <= window_end - HOUR_SECONDS <= time.time())
 
-        self.assertEqual(client.usage("slowapi", "a").limits[0].period_end.timestamp() % 3600, 0)
+        # Tidegate's fixed window ends at a full hour. Its sliding log makes the third call wait for about an hour.
+        self.assertEqual(client.usage("slowapi", "a").limits[0].period_end.timestamp() % HOUR_SECONDS, 0)
         decisions = [client.check("throttle", "a") for _ in range(3)]
         self.assertGreater(decisions[2].retry_after, 3500)
 
     def test_an_outage(self):
-        self.assertEqual(statuses("1", Limiter(get_remote_address, storage_uri="redis://127.0.0.1:1")), [500])
-        self.assertEqual(statuses("1", url="http://127.0.0.1:1"), [200])
+        without_redis = Limiter(get_remote_address, storage_uri=f"redis://{CLOSED_PORT}")
+        self.assertEqual(slowapi_statuses([1], without_redis), [500])
+        self.assertEqual(tidegate_statuses([1], url=f"http://{CLOSED_PORT}"), [200])
 
+
+class ComparedWithRestFramework(unittest.TestCase):
     def test_parallel_requests(self):
-        def allowed(decorator):
+        def count_allowed_of_ten(decorator):
             view = api_view()(decorator(lambda _: Response()))
 
             def get(_):
@@ -83,7 +105,8 @@ class Rows(unittest.TestCase):
             with ThreadPoolExecutor(10) as threads:
                 return list(threads.map(get, range(10))).count(200)
 
-        # All have read the count before one writes it, as with a cache behind a network.
+        # The throttle asks for the time between reading its count and writing it. A barrier there makes all read
+        # before one writes, as with a cache behind a network.
         together = threading.Barrier(10)
 
         def time_when_all_have_read(_):
@@ -91,14 +114,14 @@ class Rows(unittest.TestCase):
             return time.time()
 
         with mock.patch.object(Throttle, "timer", time_when_all_have_read):
-            self.assertEqual(allowed(throttle_classes([Throttle])), 10)
+            self.assertEqual(count_allowed_of_ten(throttle_classes([Throttle])), 10)
 
-        self.assertEqual(allowed(ours.rate_limit(client, policy="throttle", key=lambda one: one.user.username)), 2)
+        self.assertEqual(count_allowed_of_ten(limit_by_user()), 2)
         self.assertEqual(client.usage("throttle", "ada").limits[0].used, 2)
 
     def test_a_view_that_is_a_class(self):
         class Items(APIView):
-            @method_decorator(ours.rate_limit(client, policy="throttle", key=lambda one: one.user.username))
+            @method_decorator(limit_by_user())
             def get(self, _):
                 return Response()
 
@@ -106,6 +129,7 @@ class Rows(unittest.TestCase):
         self.assertEqual([Items.as_view()(request).status_code for _ in range(3)], [200, 200, 429])
 
     def test_a_month(self):
+        # Django REST framework reads only the "m", and takes it for a minute.
         self.assertEqual(Throttle().parse_rate("1000/month"), (1000, 60))
 
         month = client.usage("month", "a").limits[0]

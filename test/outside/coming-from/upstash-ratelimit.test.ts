@@ -1,4 +1,8 @@
-// docs/coming-from/upstash-ratelimit.md, beside @upstash/ratelimit with its own client and scripts on a real Redis.
+// Checks docs/coming-from/upstash-ratelimit.md against the real @upstash/ratelimit.
+//
+// The original runs with its own client and scripts on a real Redis, behind a stand-in for Upstash's REST API. Each
+// `row` tests a row of the page's tables. The other tests are about the page's wrapper, which offers Upstash's API on
+// top of Tidegate. The fake clock starts 3 s after a full hour, and ADA is a request for the key "ada".
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
@@ -32,8 +36,10 @@ let front: Awaited<ReturnType<typeof startRestFront>>;
 beforeAll(async () => {
   redis = await startRedis();
   // Only the Redis of Upstash has this flag of scripts.
-  const plain = (arg: unknown) => String(arg).replace("#!lua flags=allow-key-locking", "");
-  const call = (command: string, args: unknown[]) => redis.client.call(command, args.map(plain));
+  const withoutUpstashFlag = (arg: unknown) =>
+    String(arg).replace("#!lua flags=allow-key-locking", "");
+  const call = (command: string, args: unknown[]) =>
+    redis.client.call(command, args.map(withoutUpstashFlag));
   front = await startRestFront({ client: { call } } as never);
 });
 beforeEach(() => redis.client.flushall());
@@ -70,22 +76,31 @@ const TEN_A_CENTURY = fixedWindow({ limit: 10, window: "36500d" });
 /** A cost, alone or after a pause. A negative cost is a refund. */
 type Step = number | { afterMs: number; cost: number };
 
-/** Sends Upstash (`old`) and Tidegate (`own`) the same costs. Returns the units left after each, or "no" if denied. */
+/** Sends the original and Tidegate the same costs. Returns the units left after each, or "no" if denied. */
 async function compare(rule: Rule, limit: Limit, steps: Step[]) {
   const pass = fakeDate();
-  const [old, limiter] = [upstash(rule, { ephemeralCache: false }), limiterOf([limit])];
+  const [original, limiter] = [upstash(rule, { ephemeralCache: false }), limiterOf([limit])];
 
   const lefts = await inTurn(steps, async (step) => {
     const { afterMs, cost } = typeof step === "number" ? { afterMs: 0, cost: step } : step;
     pass(afterMs);
-    const { success, remaining } = await old.limit("ada", { rate: cost });
-    const own = await (cost < 0 ? limiter.refund : limiter.check)({ ...ADA, cost: Math.abs(cost) });
-    return { old: success ? remaining : "no", own: own.allowed ? own.remaining : "no" };
+    const { success, remaining } = await original.limit("ada", { rate: cost });
+    const tidegate = await (cost < 0 ? limiter.refund : limiter.check)({
+      ...ADA,
+      cost: Math.abs(cost),
+    });
+    return {
+      original: success ? remaining : "no",
+      tidegate: tidegate.allowed ? tidegate.remaining : "no",
+    };
   });
 
   vi.useRealTimers();
   await redis.client.flushall();
-  return { old: lefts.map((left) => left.old), own: lefts.map((left) => left.own) };
+  return {
+    original: lefts.map((left) => left.original),
+    tidegate: lefts.map((left) => left.tidegate),
+  };
 }
 
 row(['`fixedWindow(10, "10 s")`', "`success`"], async () => {
@@ -98,7 +113,7 @@ row(['`fixedWindow(10, "10 s")`', "`success`"], async () => {
     { afterMs: 1, cost: 1 },
   ]);
 
-  assert.deepEqual(lefts, { old: [1, 0, "no", "no", 9], own: [1, 0, "no", "no", 9] });
+  assert.deepEqual(lefts, { original: [1, 0, "no", "no", 9], tidegate: [1, 0, "no", "no", 9] });
 });
 
 row('`slidingWindow(10, "10 s")`', async () => {
@@ -111,29 +126,37 @@ row('`slidingWindow(10, "10 s")`', async () => {
     );
   };
 
-  assert.deepEqual(await leftsOf(30), { old: [0, "no", 6], own: [0, "no", 5] });
-  assert.deepEqual(await leftsOf(10), { old: [0, "no", 2], own: [0, "no", "no"] });
+  // The last call comes 2.2 s into the next window, where the previous one still weighs 78 %. That is 23.4 of 30
+  // units, which the original rounds down and Tidegate up.
+  assert.deepEqual(await leftsOf(30), { original: [0, "no", 6], tidegate: [0, "no", 5] });
+  // Up to a limit of 20, Tidegate is exact: all ten units are still within the last 10 s.
+  assert.deepEqual(await leftsOf(10), { original: [0, "no", 2], tidegate: [0, "no", "no"] });
 });
 
 test("the wrapper allows as many calls as the original: even ones, and under two rules", async () => {
   const pass = fakeDate();
-  const createRatelimit = (...rule: unknown[]) =>
+  const createWrapped = (...rule: unknown[]) =>
     upstash(["slidingWindow", ...rule], { redis: undefined }, wrapper);
-  const original = (...rule: unknown[]) =>
+  const createOriginal = (...rule: unknown[]) =>
     upstash(["slidingWindow", ...rule], { ephemeralCache: false });
 
-  for (const create of [original, createRatelimit]) {
-    const [three, minute, day] = [create(3, "1 m"), create(5, "1 m"), create(10, "1 d")];
-    const allowed = { even: 0, both: 0 };
+  for (const create of [createOriginal, createWrapped]) {
+    const [threeAMinute, fiveAMinute, tenADay] = [
+      create(3, "1 m"),
+      create(5, "1 m"),
+      create(10, "1 d"),
+    ];
+    const allowed = { evenPace: 0, twoRules: 0 };
+    // A call every 21 s stays below three a minute. Under the two rules, the daily one decides.
     for (let call = 0; call < 60; call += 1) {
       pass(21_000);
-      if ((await three.limit("ada")).success) allowed.even += 1;
-      if ((await minute.limit("bob")).success && (await day.limit("bob")).success) {
-        allowed.both += 1;
+      if ((await threeAMinute.limit("ada")).success) allowed.evenPace += 1;
+      if ((await fiveAMinute.limit("bob")).success && (await tenADay.limit("bob")).success) {
+        allowed.twoRules += 1;
       }
     }
 
-    assert.deepEqual(allowed, { even: 60, both: 10 });
+    assert.deepEqual(allowed, { evenPace: 60, twoRules: 10 });
   }
 });
 
@@ -161,13 +184,44 @@ test("on random histories, the wrapper's fixed window is the same, and the other
     let lead = 0;
     for (const ms of steps) {
       pass(ms);
-      const [old, own] = await inTurn(sides, async (side) => await side.limit("ada"));
-      for (const field of equalFields) assert.equal(own[field], old[field], `${rule}: ${field}`);
-      lead += own.success - old.success;
+      const [original, tidegate] = await inTurn(sides, async (side) => await side.limit("ada"));
+      for (const field of equalFields)
+        assert.equal(tidegate[field], original[field], `${rule}: ${field}`);
+      lead += tidegate.success - original.success;
       assert.ok(Math.abs(lead) <= tokens, `${rule}: ${lead} calls apart`);
     }
   }
 });
+
+type UpstashLimiter = ReturnType<typeof upstash>;
+
+/** Of 10 units: takes 4, refunds 2, takes the last 8, is denied, and resets. */
+async function assertCallsWork(limiter: UpstashLimiter): Promise<void> {
+  const lefts = await inTurn([4, -2, 8, 1], async (rate) => {
+    const { success, remaining } = await limiter.limit("ada", { rate });
+    return success && remaining;
+  });
+  await limiter.resetUsedTokens("ada");
+  assert.deepEqual(lefts, [6, 8, 0, false]);
+  assert.equal((await limiter.getRemaining("ada")).remaining, 10);
+}
+
+async function assertTimeoutAllows(unanswered: UpstashLimiter): Promise<void> {
+  const { pending: _, ...late } = await unanswered.limit("ada");
+  assert.deepEqual(late, {
+    success: true,
+    limit: 0,
+    remaining: 0,
+    reset: 0,
+    reason: "timeout",
+  });
+}
+
+async function assertAllCallsReject(unreachable: UpstashLimiter): Promise<void> {
+  for (const call of [unreachable.limit, unreachable.getRemaining, unreachable.resetUsedTokens]) {
+    await assert.rejects(call("ada"));
+  }
+}
 
 test("the wrapper has the calls of the original on Redis, and its answers in an outage", async (t) => {
   const silent = await startRestFront({ client: { call: () => new Promise(() => {}) } } as never);
@@ -175,30 +229,10 @@ test("the wrapper has the calls of the original on Redis, and its answers in an 
 
   for (const algorithm of ["fixedWindow", "slidingWindow", "tokenBucket"]) {
     const rule: Rule = [algorithm, 10, "10000 d", 10];
-    for (const side of [undefined, wrapper]) {
-      const limiter = upstash(rule, { prefix: algorithm }, side);
-      const lefts = await inTurn([4, -2, 8, 1], async (rate) => {
-        const { success, remaining } = await limiter.limit("ada", { rate });
-        return success && remaining;
-      });
-      await limiter.resetUsedTokens("ada");
-      assert.deepEqual(lefts, [6, 8, 0, false]);
-      assert.equal((await limiter.getRemaining("ada")).remaining, 10);
-
-      const unanswered = upstash(rule, { redis: clientOf(silent.port), timeout: 20 }, side);
-      const { pending: _, ...late } = await unanswered.limit("ada");
-      assert.deepEqual(late, {
-        success: true,
-        limit: 0,
-        remaining: 0,
-        reset: 0,
-        reason: "timeout",
-      });
-
-      const down = upstash(rule, { redis: clientOf(await freePort()) }, side);
-      for (const call of [down.limit, down.getRemaining, down.resetUsedTokens]) {
-        await assert.rejects(call("ada"));
-      }
+    for (const side of [require("@upstash/ratelimit"), wrapper]) {
+      await assertCallsWork(upstash(rule, { prefix: algorithm }, side));
+      await assertTimeoutAllows(upstash(rule, { redis: clientOf(silent.port), timeout: 20 }, side));
+      await assertAllCallsReject(upstash(rule, { redis: clientOf(await freePort()) }, side));
     }
   }
 });
@@ -215,12 +249,14 @@ row('`tokenBucket(5, "10 s", 20)`', async () => {
 
   const lefts = await compare(["tokenBucket", 5, "10 s", 20], bucket, steps);
 
-  assert.deepEqual(lefts, { old: [0, "no", 1], own: [0, 0, 0] });
+  // The original adds five tokens after 10 s, and Tidegate one every 2 s.
+  assert.deepEqual(lefts, { original: [0, "no", 1], tidegate: [0, 0, 0] });
 });
 
 row("`limit(id, { rate: 2 })`", async () => {
   const sliding = slidingWindow({ limit: 10, window: "10s" });
-  const expected = { old: [8, "no", "no"], own: [8, "no", 7] };
+  // The original also counts the denied cost of 9.
+  const expected = { original: [8, "no", "no"], tidegate: [8, "no", 7] };
 
   assert.deepEqual(await compare(FIXED, TEN_PER_10S, [2, 9, 1]), expected);
   assert.deepEqual(await compare(["slidingWindow", 10, "10 s"], sliding, [2, 9, 1]), expected);
@@ -229,26 +265,28 @@ row("`limit(id, { rate: 2 })`", async () => {
 row("a negative `rate`", async () => {
   const lefts = await compare(FIXED, TEN_PER_10S, [5, -2, -9]);
 
-  assert.deepEqual(lefts, { old: [5, 7, 16], own: [5, 7, 10] });
+  // Only the original refunds beyond the limit.
+  assert.deepEqual(lefts, { original: [5, 7, 16], tidegate: [5, 7, 10] });
 });
 
 row("`cachedFixedWindow`", async (t) => {
   fakeDate();
-  const olds = [0, 1].map(() => upstash(["cachedFixedWindow", 10, "10 s"]));
+  const originals = [0, 1].map(() => upstash(["cachedFixedWindow", 10, "10 s"]));
   const policy = { limits: [TEN_A_CENTURY], coordination: "hybrid" } as const;
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, policy));
 
-  const allowed = { old: 0, own: 0 };
+  const allowed = { original: 0, tidegate: 0 };
   for (let time = 0; time < 30; time += 1) {
-    const { success, pending } = await olds[time % 2].limit("ada");
+    const { success, pending } = await originals[time % 2].limit("ada");
     await pending;
-    if (success) allowed.old += 1;
-    if ((await limiters[time % 2]!.check(ADA)).allowed) allowed.own += 1;
+    if (success) allowed.original += 1;
+    if ((await limiters[time % 2]!.check(ADA)).allowed) allowed.tidegate += 1;
   }
 
-  assert.equal(allowed.old, 19);
+  // Each of the two processes allows nearly the whole limit.
+  assert.equal(allowed.original, 19);
   // Hybrid may allow a quarter more than the limit.
-  assert.ok(allowed.own > 0 && allowed.own <= 1.25 * 10, `${allowed.own} allowed`);
+  assert.ok(allowed.tidegate > 0 && allowed.tidegate <= 1.25 * 10, `${allowed.tidegate} allowed`);
 });
 
 row("`prefix`", async () => {
@@ -263,16 +301,16 @@ row("`prefix`", async () => {
 
 row(["`ephemeralCache`", "`reason`: `timeout`, `cacheBlock`, `denyList`"], async (t) => {
   fakeDate();
-  const [old, limiter] = [
+  const [original, limiter] = [
     upstash(FIXED),
     sharedLimiterOf(t, redis.url, { limits: [TEN_A_CENTURY] }),
   ];
   for (const cost of [10, 1]) {
-    await old.limit("ada", { rate: cost });
+    await original.limit("ada", { rate: cost });
     await limiter.check({ ...ADA, cost });
   }
 
-  assert.equal((await old.limit("ada")).reason, "cacheBlock");
+  assert.equal((await original.limit("ada")).reason, "cacheBlock");
   // A denial stays in the cache for a second, which a busy machine may take.
   const sources = await inTurn([1, 2, 3], async () => (await limiter.check(ADA)).source);
   assert.ok(sources.includes("cache"), `${sources}`);
@@ -281,10 +319,10 @@ row(["`ephemeralCache`", "`reason`: `timeout`, `cacheBlock`, `denyList`"], async
 row("`timeout`, 5 s by default", async (t) => {
   const { Ratelimit } = require("@upstash/ratelimit");
   const silent = { evalsha: () => new Promise(() => {}) };
-  const old = new Ratelimit({ redis: silent, limiter: Ratelimit.fixedWindow(10, "10 s") });
+  const original = new Ratelimit({ redis: silent, limiter: Ratelimit.fixedWindow(10, "10 s") });
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
 
-  const answer = old.limit("ada");
+  const answer = original.limit("ada");
   vi.advanceTimersByTime(4_999);
   assert.equal(await Promise.race([answer, settled()]), undefined);
   vi.advanceTimersByTime(1);
@@ -304,14 +342,14 @@ row("`timeout`, 5 s by default", async (t) => {
 
 row("`dynamicLimits`", async () => {
   fakeDate();
-  const [old, limiter] = [upstash(FIXED, { dynamicLimits: true }), limiterOf([TEN_PER_10S])];
-  await Promise.all([old.limit("ada"), limiter.check(ADA)]);
+  const [original, limiter] = [upstash(FIXED, { dynamicLimits: true }), limiterOf([TEN_PER_10S])];
+  await Promise.all([original.limit("ada"), limiter.check(ADA)]);
 
-  await old.setDynamicLimit({ limit: 20 });
+  await original.setDynamicLimit({ limit: 20 });
   limiter.setPolicy("api", { limits: [{ ...TEN_PER_10S, limit: 20 }] });
 
-  for (const { remaining } of [await old.limit("ada"), await limiter.check(ADA)]) {
-    assert.equal(remaining, 18);
+  for (const { remaining } of [await original.limit("ada"), await limiter.check(ADA)]) {
+    assert.equal(remaining, 20 - 2);
   }
 });
 
@@ -333,34 +371,34 @@ row("`enableProtection`", async () => {
 
 row(["`getRemaining(id)`", "`resetUsedTokens(id)`", "`reset`, a time", "`pending`"], async () => {
   fakeDate();
-  const [old, limiter] = [upstash(FIXED), limiterOf([TEN_PER_10S])];
+  const [original, limiter] = [upstash(FIXED), limiterOf([TEN_PER_10S])];
   const lefts = async () => ({
-    old: (await old.getRemaining("ada")).remaining,
-    own: (await limiter.peek({ ...ADA, cost: 0 })).remaining,
+    original: (await original.getRemaining("ada")).remaining,
+    tidegate: (await limiter.peek({ ...ADA, cost: 0 })).remaining,
   });
 
-  const { reset, pending } = await old.limit("ada", { rate: 4 });
+  const { reset, pending } = await original.limit("ada", { rate: 4 });
   await pending;
   assert.equal(reset, Date.now() + (await limiter.check({ ...ADA, cost: 4 })).resetAfterMs);
-  assert.deepEqual(await lefts(), { old: 6, own: 6 });
+  assert.deepEqual(await lefts(), { original: 6, tidegate: 6 });
 
-  await Promise.all([old.resetUsedTokens("ada"), limiter.reset(ADA)]);
-  assert.deepEqual(await lefts(), { old: 10, own: 10 });
+  await Promise.all([original.resetUsedTokens("ada"), limiter.reset(ADA)]);
+  assert.deepEqual(await lefts(), { original: 10, tidegate: 10 });
 });
 
 row("`blockUntilReady(id, timeout)`", async () => {
   const pass = fakeDate();
-  const [old, limiter] = [upstash(FIXED), limiterOf([TEN_PER_10S])];
-  await Promise.all([old.limit("ada", { rate: 10 }), limiter.check({ ...ADA, cost: 10 })]);
+  const [original, limiter] = [upstash(FIXED), limiterOf([TEN_PER_10S])];
+  await Promise.all([original.limit("ada", { rate: 10 }), limiter.check({ ...ADA, cost: 10 })]);
   assert.equal((await limiter.schedule(ADA, () => {}, { maxWait: "1s" })).allowed, false);
 
   // The window ends at 7 s, while both wait.
   pass(6_990);
   const turns = Promise.all([
-    old.blockUntilReady("ada", 1_000),
+    original.blockUntilReady("ada", 1_000),
     limiter.schedule(ADA, () => {}, { maxWait: "1s" }),
   ]);
-  await old.getRemaining("ada");
+  await original.getRemaining("ada");
   pass(20);
   const [{ success }, { allowed }] = await turns;
 

@@ -1,4 +1,7 @@
-// The rows of docs/coming-from/httprate.md. ../httprate.test.ts starts the service.
+// Checks each difference that docs/coming-from/httprate.md names, against the real httprate.
+//
+// Each test shows httprate's behaviour first, and then Tidegate's. ../httprate.test.ts starts the service, whose
+// policy "api" allows two requests an hour, and "brief" two a second. Each test has a key of its own.
 package rows
 
 import (
@@ -23,36 +26,38 @@ type (
 
 var service = os.Getenv("TIDEGATE_URL")
 
-// theirs allows two requests an hour, as the policy "api" does.
-func theirs(key string, options ...httprate.Option) limit {
+// httprateLimit allows two requests an hour, as the policy "api" does.
+func httprateLimit(key string, options ...httprate.Option) limit {
 	return httprate.LimitBy(2, time.Hour, httprate.Key(key), options...)
 }
 
-func ours(url, key string, own options) limit {
+// tidegateLimit counts all requests under one key, in the service at url.
+func tidegateLimit(url, key string, settings options) limit {
 	client, _ := tidegate.New(tidegate.Options{URLs: []string{url}, Timeout: time.Minute})
-	own.Key = func(*http.Request) string { return key }
-	return client.Middleware(own)
+	settings.Key = func(*http.Request) string { return key }
+	return client.Middleware(settings)
 }
 
-func get(through limit, address string) *httptest.ResponseRecorder {
+// get sends a request from an IP address through a middleware, to a handler that answers with 200.
+func get(middleware limit, address string) *httptest.ResponseRecorder {
 	recorder, request := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
 	request.RemoteAddr = address + ":1"
-	through(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(recorder, request)
+	middleware(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(recorder, request)
 	return recorder
 }
 
 // statuses sends one request through each middleware, each from another address.
-func statuses(limits ...limit) (all []int) {
-	for at, one := range limits {
-		all = append(all, get(one, fmt.Sprint("192.0.2.", at)).Code)
+func statuses(limits ...limit) (codes []int) {
+	for at, middleware := range limits {
+		codes = append(codes, get(middleware, fmt.Sprint("192.0.2.", at)).Code)
 	}
-	return all
+	return codes
 }
 
-// denial sends requests until one is denied, and returns its response.
-func denial(through limit) (response *httptest.ResponseRecorder) {
+// firstDenial sends requests until one is denied, and returns its response.
+func firstDenial(middleware limit) (response *httptest.ResponseRecorder) {
 	for response == nil || response.Code == http.StatusOK {
-		response = get(through, "192.0.2.1")
+		response = get(middleware, "192.0.2.1")
 	}
 	return response
 }
@@ -66,21 +71,25 @@ func expect(t *testing.T, got any, want string) {
 }
 
 func TestTwoMiddlewares(t *testing.T) {
-	first, second := theirs("two"), theirs("two")
+	first, second := httprateLimit("two"), httprateLimit("two")
 	expect(t, statuses(first, first, first, second), "[200 200 429 200]")
 
-	first, second = ours(service, "two", options{Policy: "api"}), ours(service, "two", options{Policy: "api"})
+	// Middlewares with the same policy share one count.
+	first = tidegateLimit(service, "two", options{Policy: "api"})
+	second = tidegateLimit(service, "two", options{Policy: "api"})
 	expect(t, statuses(first, first, first, second), "[200 200 429 429]")
 }
 
 func TestAnEmptyKey(t *testing.T) {
-	one := theirs("")
-	expect(t, statuses(one, one, one), "[200 200 429]")
+	middleware := httprateLimit("")
+	expect(t, statuses(middleware, middleware, middleware), "[200 200 429]")
 
-	one = ours(service, "", options{Policy: "api"})
-	expect(t, statuses(one, one, one), "[200 200 200]")
+	// An empty key is replaced by the address, which differs for each request.
+	middleware = tidegateLimit(service, "", options{Policy: "api"})
+	expect(t, statuses(middleware, middleware, middleware), "[200 200 200]")
 }
 
+// brokenCounter is a store of httprate that is down.
 type brokenCounter struct{ httprate.LimitCounter }
 
 func (brokenCounter) Get(string, time.Time, time.Time) (int, int, error) {
@@ -89,31 +98,33 @@ func (brokenCounter) Get(string, time.Time, time.Time) (int, int, error) {
 
 func TestAnOutage(t *testing.T) {
 	broken := httprate.WithLimitCounter(brokenCounter{httprate.NewLocalLimitCounter(time.Hour)})
-	expect(t, get(theirs("out", broken), "192.0.2.0").Code, "428")
+	expect(t, get(httprateLimit("out", broken), "192.0.2.0").Code, "428")
 
 	const closedPort = "http://127.0.0.1:1"
-	expect(t, get(ours(closedPort, "out", options{Policy: "api"}), "192.0.2.1").Code, "200")
+	expect(t, get(tidegateLimit(closedPort, "out", options{Policy: "api"}), "192.0.2.1").Code, "200")
 }
 
 func TestRetryAfter(t *testing.T) {
 	// obey waits as long as a denial says, and returns the status of the next request.
-	obey := func(one limit) int {
-		wait, _ := time.ParseDuration(denial(one).Header().Get("Retry-After") + "s")
+	obey := func(middleware limit) int {
+		wait, _ := time.ParseDuration(firstDenial(middleware).Header().Get("Retry-After") + "s")
 		time.Sleep(wait)
-		return get(one, "192.0.2.1").Code
+		return get(middleware, "192.0.2.1").Code
 	}
 
+	// On the fake clock of synctest, the hour passes at once.
 	synctest.Test(t, func(t *testing.T) {
-		expect(t, denial(theirs("wait")).Header().Get("Retry-After"), "3600")
-		expect(t, obey(theirs("wait")), "429")
+		expect(t, firstDenial(httprateLimit("wait")).Header().Get("Retry-After"), "3600")
+		expect(t, obey(httprateLimit("wait")), "429")
 	})
 
-	expect(t, obey(ours(service, "wait", options{Policy: "brief"})), "200")
+	// The service has a real clock, so this needs the short window.
+	expect(t, obey(tidegateLimit(service, "wait", options{Policy: "brief"})), "200")
 }
 
 func TestHeadersAndBody(t *testing.T) {
-	describe := func(one limit) (found []string) {
-		headers := denial(one).Header()
+	headersOfDenial := func(middleware limit) (found []string) {
+		headers := firstDenial(middleware).Header()
 		for _, name := range []string{
 			"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset", "RateLimit", "RateLimit-Policy",
 		} {
@@ -124,23 +135,24 @@ func TestHeadersAndBody(t *testing.T) {
 		return append(found, headers.Get("Content-Type"))
 	}
 
-	expect(t, describe(theirs("form")),
+	expect(t, headersOfDenial(httprateLimit("form")),
 		"[X-RateLimit-Limit X-RateLimit-Remaining X-RateLimit-Reset text/plain; charset=utf-8]")
-	expect(t, describe(ours(service, "form", options{Policy: "api"})),
+	expect(t, headersOfDenial(tidegateLimit(service, "form", options{Policy: "api"})),
 		"[RateLimit RateLimit-Policy application/problem+json]")
 }
 
 func TestAnOwnDenialAndACost(t *testing.T) {
+	// Each request costs both units, so the second gets the custom denial.
 	teapot := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }
-	plain := theirs("own", httprate.WithLimitHandler(teapot))
-	one := func(next http.Handler) http.Handler {
+	costOfOne := httprateLimit("own", httprate.WithLimitHandler(teapot))
+	middleware := func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			plain(next).ServeHTTP(w, r.WithContext(httprate.WithIncrement(r.Context(), 2)))
+			costOfOne(next).ServeHTTP(w, r.WithContext(httprate.WithIncrement(r.Context(), 2)))
 		})
 	}
-	expect(t, statuses(one, one), "[200 418]")
+	expect(t, statuses(middleware, middleware), "[200 418]")
 
-	two := func(*http.Request) tidegate.Cost { return tidegate.Units(2) }
-	one = ours(service, "own", options{Policy: "api", Denied: teapot, Cost: two})
-	expect(t, statuses(one, one), "[200 418]")
+	costOfTwo := func(*http.Request) tidegate.Cost { return tidegate.Units(2) }
+	middleware = tidegateLimit(service, "own", options{Policy: "api", Denied: teapot, Cost: costOfTwo})
+	expect(t, statuses(middleware, middleware), "[200 418]")
 }
