@@ -1,5 +1,5 @@
-// A stand-in for a model that reasons and calls the tool `weather`, which the tiny model cannot do. It answers with
-// words when a request has the tool's result.
+// A stand-in for a model that reasons and calls the tool `weather`, which the tiny model cannot do. It speaks OpenAI's
+// two APIs and Anthropic's. It answers with a call of the tool, or with words once a request has the tool's result.
 
 import { createServer, type Server } from "node:http";
 import { text } from "node:stream/consumers";
@@ -7,12 +7,13 @@ import { FORMATS } from "../../../examples/ai-gateway/model-events.ts";
 
 /** The usage of each answer. */
 export const TURN = { input: 30, output: 8 };
-const RESULT = "cloudless";
-const call = { name: "weather", arguments: '{"today":true}' };
-const tool_calls = [{ id: "call_1", type: "function", function: call }];
+/** The tool returns this word. */
+const TOOL_RESULT = "cloudless";
+const weatherCall = { name: "weather", arguments: '{"today":true}' };
+const tool_calls = [{ id: "call_1", type: "function", function: weatherCall }];
 
-/** By path: the fields that make a whole answer a call of the tool. */
-const CALLS: Record<string, object> = {
+/** For the path of each API, the fields that turn an answer in words into a call of the tool. */
+const TOOL_CALL_FIELDS: Record<string, object> = {
   "/v1/chat/completions": {
     choices: [
       {
@@ -25,20 +26,25 @@ const CALLS: Record<string, object> = {
   "/v1/responses": {
     output: [
       { type: "reasoning", id: "rs_1", summary: [], encrypted_content: "secret" },
-      { type: "function_call", id: "fc_1", call_id: "call_1", status: "completed", ...call },
+      { type: "function_call", id: "fc_1", call_id: "call_1", status: "completed", ...weatherCall },
     ],
   },
   "/v1/messages": {
     content: [
       { type: "thinking", thinking: "Look.", signature: "signed" },
-      { type: "tool_use", id: "toolu_1", name: call.name, input: { today: true } },
+      { type: "tool_use", id: "toolu_1", name: weatherCall.name, input: { today: true } },
     ],
     stop_reason: "tool_use",
   },
 };
 
-/** Pydantic AI asks Anthropic's API for a stream, also if its caller does not. */
-function streamOf({ content, stop_reason, usage, ...message }: Record<string, unknown>): string {
+/** Turns a message into Anthropic's events. Pydantic AI asks that API for a stream, even if its caller does not. */
+function toAnthropicStream({
+  content,
+  stop_reason,
+  usage,
+  ...message
+}: Record<string, unknown>): string {
   const blocks = (content as object[]).flatMap((content_block, index) => [
     { type: "content_block_start", index, content_block },
     { type: "content_block_stop", index },
@@ -55,9 +61,11 @@ function streamOf({ content, stop_reason, usage, ...message }: Record<string, un
 
 export function createToolCaller(): Server {
   return createServer(async (request, response) => {
-    const sent = await text(request);
-    const { model, stream } = JSON.parse(sent);
-    const { whole } = FORMATS.get(request.url!)!({
+    const body = await text(request);
+    const { model, stream } = JSON.parse(body);
+    const path = request.url!;
+    const formatAnswer = FORMATS.get(path)!;
+    const { whole: inWords } = formatAnswer({
       model,
       words: Array(TURN.output).fill("sea "),
       input: TURN.input,
@@ -65,9 +73,9 @@ export function createToolCaller(): Server {
       wantsUsage: true,
     });
 
-    const answer = sent.includes(RESULT) ? whole : { ...whole, ...CALLS[request.url!] };
+    const answer = body.includes(TOOL_RESULT) ? inWords : { ...inWords, ...TOOL_CALL_FIELDS[path] };
     const type = stream ? "text/event-stream" : "application/json";
     response.writeHead(200, { "content-type": type, connection: "close" });
-    response.end(stream ? streamOf({ ...answer }) : JSON.stringify(answer));
+    response.end(stream ? toAnthropicStream({ ...answer }) : JSON.stringify(answer));
   });
 }

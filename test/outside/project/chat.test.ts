@@ -1,17 +1,19 @@
-// examples/chat in Chromium.
+// Runs the server of examples/chat, and uses its page in Chromium. Each user may send five messages at once, and gets
+// another every three seconds.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Page } from "playwright-core";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { browser, see } from "../dashboard/dashboard-browser.ts";
 
-/** Stops the server's clock, so that no message comes back on a slow machine. */
+/** Stops the server's clock, so that no limit refills during a slow test. */
 const STOPPED_CLOCK = "data:text/javascript,performance.now = () => 0";
 
-test("the tabs of a user share a limit, and only the sender sees a denial", async (t) => {
+/** Starts the example on a free port, and returns the URL that it prints. */
+async function startChat(t: TestContext): Promise<string> {
   const args = [
     "--conditions=@tidegate/source",
     "--import",
@@ -23,8 +25,11 @@ test("the tabs of a user share a limit, and only the sender sees a denial", asyn
   t.onTestFinished(() => {
     server.kill("SIGKILL");
   });
-  const url = String(await once(server.stdout, "data")).trim();
+  return String(await once(server.stdout, "data")).trim();
+}
 
+test("the tabs of a user share a limit, and only the sender sees a denial", async (t) => {
+  const url = await startChat(t);
   const errors: Error[] = [];
   async function join(name: string) {
     const page = (await browser.newPage()).on("pageerror", (error) => errors.push(error));
@@ -35,16 +40,18 @@ test("the tabs of a user share a limit, and only the sender sees a denial", asyn
     return page;
   }
 
-  const [ada, adaAgain, bob] = [await join("ada"), await join("ada"), await join("bob")];
+  const [ada, adasOtherTab, bob] = [await join("ada"), await join("ada"), await join("bob")];
 
   // Five messages use up Ada's limit.
   for (const text of "12345") await enter(ada, "Message", text);
   await see(bob, "ada: 5");
 
-  await enter(adaAgain, "Message", "6");
-  await see(adaAgain, "Too fast. Send it again in 3 s.");
-  assert.equal(await adaAgain.getByLabel("Message").inputValue(), "6");
+  // Her other tab is denied too, and keeps the text for another try.
+  await enter(adasOtherTab, "Message", "6");
+  await see(adasOtherTab, "Too fast. Send it again in 3 s.");
+  assert.equal(await adasOtherTab.getByLabel("Message").inputValue(), "6");
 
+  // Bob has his own limit. Ada's first tab shows her five messages and his, as plain text, and no denial.
   await enter(bob, "Message", "<b>hello</b>");
   await see(ada, "bob: <b>hello</b>");
   assert.equal(await ada.locator("#log p").count(), 6);

@@ -1,4 +1,6 @@
-// The steps that move, back up and restore the data of a service.
+// Follows the pages that migrate, back up and restore the data of a service. Ada spends units and Eve is blocked, and
+// the tests watch which of these survive each step. `followPage` gives a test a terminal in an empty folder, and
+// `block(text)`, the page's first code block with that text. The terminal replaces the usual ports by free ones.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -11,7 +13,7 @@ const STORE = "store: redis://127.0.0.1:6379\n";
 const REDIS = "redis-server --port '6379' --appendonly yes";
 const LIMIT = 100_000;
 /** The window does not end during a test. */
-const CREDITS = `policies: { api: { limits: [{ algorithm: fixed-window, limit: ${LIMIT}, window: 36500d }] } }\n`;
+const POLICIES = `policies: { api: { limits: [{ algorithm: fixed-window, limit: ${LIMIT}, window: 36500d }] } }\n`;
 
 /** Controls a service in a terminal. Ada spends units, and Eve gets blocked. */
 function serviceIn(terminal: Terminal) {
@@ -28,20 +30,22 @@ function serviceIn(terminal: Terminal) {
   return {
     /** Returns a function that reads the service's log. */
     async start(code = "tidegate serve") {
+      // `stop` reads the process id from the file `pid`. 8082 is the admin port.
       const log = await terminal.start(`${code.trim()} & echo $! > pid`, "8082");
       await eventually(() => admin("readyz"));
       return log;
     },
+    /** Waits for the exit: `kill -0` succeeds as long as the process exists. */
     stop: () => terminal.run("kill $(cat pid); while kill -0 $(cat pid); do sleep 0.05; done"),
     spend: (cost: number) => call("check", { cost }),
-    hasSpent: (units: number) =>
+    expectSpent: (units: number) =>
       eventually(async () => assert.equal((await call("peek", {})).remaining, LIMIT - units)),
-    block: () => terminal.run("tidegate block api eve --reason abuse"),
-    hasBlock: () =>
+    blockEve: () => terminal.run("tidegate block api eve --reason abuse"),
+    expectEveBlocked: () =>
       eventually(async () => assert.equal((await call("peek", { key: "eve" })).allowed, false)),
-    showsNoLoss: async () =>
+    expectNoLossReported: async () =>
       assert.match(await admin("metrics"), /data_loss_timestamp_seconds 0$/m),
-    showsLoss: () =>
+    expectLossReported: () =>
       eventually(
         async () => {
           assert.match(await admin("metrics"), /data_loss_timestamp_seconds \d{10}$/m);
@@ -60,8 +64,9 @@ for (const data of ["", "data: { directory: kept }\n"]) {
       await terminal.write("tidegate.yaml", data + block(STORE).replace(STORE, ""));
       await service.start();
       await service.spend(40_000);
-      await service.block();
+      await service.blockEve();
 
+      // A migration needs a store to go to, and a service that has stopped.
       await assert.rejects(terminal.run("tidegate migrate"), /Set store/);
       await terminal.write("tidegate.yaml", data + block(STORE));
       await assert.rejects(
@@ -72,16 +77,17 @@ for (const data of ["", "data: { directory: kept }\n"]) {
       await terminal.start(REDIS, "6379");
 
       // A service that starts on Redis before the migration ignores the files, and says so.
-      const early = await service.start();
+      const earlyLog = await service.start();
       await service.spend(100);
       await service.stop();
-      assert.match(early(), /are ignored.*`tidegate migrate/);
-      assert.doesNotMatch(early(), /lost/);
+      assert.match(earlyLog(), /are ignored.*`tidegate migrate/);
+      assert.doesNotMatch(earlyLog(), /lost/);
 
+      // The page's block migrates and starts the service. To repeat the migration adds nothing.
       const log = await service.start(block("tidegate migrate"));
       assert.match(await terminal.run("tidegate migrate"), /added: 0, added earlier: 1/);
-      await service.hasSpent(40_100);
-      await service.hasBlock();
+      await service.expectSpent(40_000 + 100);
+      await service.expectEveBlocked();
       assert.doesNotMatch(log(), /ignored|lost/);
       await service.stop();
 
@@ -91,55 +97,60 @@ for (const data of ["", "data: { directory: kept }\n"]) {
       await service.spend(5_000);
       await service.stop();
       await service.start(block("tidegate migrate"));
-      await service.hasSpent(45_100);
+      await service.expectSpent(40_000 + 100 + 5_000);
     }));
+}
+
+/** Spends 100 units, makes a backup, and spends 50,000 more. Returns the log of the service, which still runs. */
+async function spendAroundBackup(terminal: Terminal, backUpCommand: string) {
+  const service = serviceIn(terminal);
+  await service.start();
+  await service.spend(100);
+  await service.stop();
+  await service.start();
+  await eventually(() => terminal.run(`rm -f backup.db\n${backUpCommand}`));
+  // A start renews the mark in Redis, which otherwise takes a minute.
+  await service.stop();
+  const log = await service.start();
+  await service.spend(50_000);
+  await service.expectSpent(50_100);
+  await service.expectNoLossReported();
+  return log;
 }
 
 test("backups of files and of Redis are restored, and the loss shows", () =>
   followPage("docs/backup.md", async (terminal, block) => {
     const service = serviceIn(terminal);
-    /** Spends 100 units before the backup, and 50,000 after it. */
-    const spendAround = async (backUp: string) => {
-      await service.start();
-      await service.spend(100);
-      await service.stop();
-      await service.start();
-      await eventually(() => terminal.run(`rm -f backup.db\n${backUp}`));
-      // A start renews the mark in Redis, which otherwise takes a minute.
-      await service.stop();
-      const log = await service.start();
-      await service.spend(50_000);
-      await service.hasSpent(50_100);
-      await service.showsNoLoss();
-      return log;
-    };
 
-    await terminal.write("tidegate.yaml", CREDITS);
-    await spendAround(block("VACUUM"));
+    // Files: the backup is restored over the data directory, and again after that directory is lost.
+    await terminal.write("tidegate.yaml", POLICIES);
+    await spendAroundBackup(terminal, block("VACUUM"));
     await service.stop();
 
     const restore = block("cp backup.db").replaceAll("8080", `${terminal.ports["8080"]}`);
-    for (const before of ["", "rm -r tidegate.data\n"]) {
-      await service.start(before + restore);
-      await service.hasSpent(100);
-      await service.showsLoss();
+    for (const preparation of ["", "rm -r tidegate.data\n"]) {
+      await service.start(preparation + restore);
+      await service.expectSpent(100);
+      await service.expectLossReported();
       await service.stop();
     }
 
-    await terminal.write("tidegate.yaml", STORE + CREDITS);
+    // Redis: it is replaced from its backup while the service runs.
+    await terminal.write("tidegate.yaml", STORE + POLICIES);
     await terminal.start(REDIS, "6379");
-    const log = await spendAround(block("--rdb"));
+    const log = await spendAroundBackup(terminal, block("--rdb"));
 
-    await service.block();
+    await service.blockEve();
     await terminal.run("redis-cli -p 6379 shutdown");
     await eventually(() => assert.match(log(), /the store is unavailable/));
 
     await terminal.start(block("mkdir restored").replace("6379", "'6379'"), "6379");
-    await service.hasSpent(100);
+    await service.expectSpent(100);
     assert.equal(await terminal.run(block("config set")), "OK\n");
-    await service.showsLoss();
+    await service.expectLossReported();
 
+    // Eve was blocked after the backup. The block survives both the restore and a restart.
     await service.stop();
     await service.start();
-    await service.hasBlock();
+    await service.expectEveBlocked();
   }));

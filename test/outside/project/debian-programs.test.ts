@@ -1,4 +1,6 @@
-// Downloads a program with the real apt, from a small archive of packages, on a system that has them all installed.
+// `downloadPrograms` unpacks a Debian program into a cache folder, without root. It must bring the program's
+// companions, the packages that are built from the same source, even if the system has them: the program looks for
+// their files beside itself. The test uses the real apt, with a small archive of its own.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -14,6 +16,7 @@ const { downloadPrograms } = await import(
 
 const directory = temporaryFolder("debian");
 
+/** Writes an executable file into the temporary folder, and returns its full path. */
 function write(path: string, text: string): string {
   mkdirSync(dirname(join(directory, path)), { recursive: true, mode: 0o755 });
   writeFileSync(join(directory, path), text, { mode: 0o755 });
@@ -29,7 +32,7 @@ interface Package {
 }
 
 /** Builds a package with one file. Returns its records for the archive and for dpkg's status. */
-function build({ name, fields, file, text }: Package) {
+function buildPackage({ name, fields, file, text }: Package) {
   const control = `Package: ${name}\nVersion: 1\nArchitecture: all\n${fields}Maintainer: none\nDescription: a test\n`;
   write(`${name}/DEBIAN/control`, control);
   write(`${name}/${file}`, text);
@@ -43,35 +46,51 @@ function build({ name, fields, file, text }: Package) {
   };
 }
 
-test("a program gets the files of its companion packages, but no library that the system has", () => {
+/** Builds the program `viewer`, its two companions, and a library from another source. */
+function buildViewerPackages() {
+  // The program prints the two files of its companions.
   const program = '#!/bin/sh\ncd "$(dirname "$0")" && cat common data\n';
-  const packages = [
-    build({
+  return [
+    buildPackage({
       name: "viewer",
       fields: "Depends: libbase, viewer-common (= 1)\n",
       file: "usr/lib/viewer/viewer",
       text: program,
     }),
-    build({
+    buildPackage({
       name: "viewer-common",
       fields: "Source: viewer (1)\nDepends: viewer-data:any (>= 1) | other-data\n",
       file: "usr/lib/viewer/common",
       text: "common ",
     }),
-    build({
+    buildPackage({
       name: "viewer-data",
       fields: "Source: viewer\nMulti-Arch: allowed\n",
       file: "usr/lib/viewer/data",
       text: "data",
     }),
-    build({ name: "libbase", fields: "Source: base\n", file: "usr/lib/libbase.so", text: "" }),
+    buildPackage({
+      name: "libbase",
+      fields: "Source: base\n",
+      file: "usr/lib/libbase.so",
+      text: "",
+    }),
   ];
+}
+
+/** Points apt to an archive of these packages. Returns a status file of dpkg in which all are installed. */
+function offerAsInstalled(packages: readonly ReturnType<typeof buildPackage>[]): string {
   write("Packages", packages.map(({ offered }) => offered).join("\n"));
   const status = write("status", packages.map(({ installed }) => installed).join("\n"));
   write("etc/sources.list", `deb [trusted=yes] copy:${directory} ./\n`);
   process.env.APT_CONFIG = write("apt.conf", `Dir::Etc "${directory}/etc";\n`);
+  return status;
+}
 
+test("a program gets the files of its companion packages, but no library that the system has", () => {
+  const status = offerAsInstalled(buildViewerPackages());
   const cache = join(directory, "cache");
+
   const problem = downloadPrograms({ viewer: "viewer" }, cache, status);
 
   assert.equal(problem, undefined);

@@ -1,4 +1,6 @@
-// `npm start` and `npm test` in a fresh copy of the repository, in the order in which a newcomer runs them.
+// `npm start` and `npm test` install what they need by themselves: the first only the packages of the service, the
+// second all packages. These tests run their scripts in a fresh copy of the repository. They share that copy and depend
+// on their order, which is that of a newcomer's first steps.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -22,11 +24,14 @@ import { userEnvironment } from "tidegate-test-support/packed";
 import { afterAll, test } from "vitest";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
+const INSTALL_WITHIN_MS = 240_000;
+
 // The spaces in the name test that the scripts quote their paths.
 const clone = mkdtempSync(join(tmpdir(), "tidegate first start "));
-const at = (path: string) => join(clone, path);
-for (const path of allFiles()) cpSync(join(ROOT, path), at(path));
-mkdirSync(at("node_modules/.cache/kept"), { recursive: true });
+const inClone = (path: string) => join(clone, path);
+for (const path of allFiles()) cpSync(join(ROOT, path), inClone(path));
+// No install may remove this cache.
+mkdirSync(inClone("node_modules/.cache/kept"), { recursive: true });
 
 /** Makes Node pass for one that is too old, unless it is one that the scripts installed. */
 const OLD_NODE = `--import=data:text/javascript,${encodeURIComponent(
@@ -41,7 +46,7 @@ afterAll(async () => {
 });
 
 /** Starts Node in the clone, in a process group of its own. */
-function start(args: readonly string[], variables: Record<string, string> = {}) {
+function startNode(args: readonly string[], variables: Record<string, string> = {}) {
   const ports = { TIDEGATE_HTTP_PORT: "0", TIDEGATE_GRPC_PORT: "0", TIDEGATE_ADMIN_PORT: "0" };
   const env = { ...userEnvironment, ...ports, npm_config_prefer_offline: "true", ...variables };
   const child = spawn(process.execPath, args, { cwd: clone, env, detached: true });
@@ -63,9 +68,10 @@ function start(args: readonly string[], variables: Record<string, string> = {}) 
   return running;
 }
 
-async function serve(variables?: Record<string, string>) {
-  const service = start(["scripts/start.mjs"], variables);
-  await eventually(() => assert.match(service.output, /"msg":"started"/), 240_000);
+/** Does what `npm start` does, and waits until the service is up. */
+async function startService(variables?: Record<string, string>) {
+  const service = startNode(["scripts/start.mjs"], variables);
+  await eventually(() => assert.match(service.output, /"msg":"started"/), INSTALL_WITHIN_MS);
   return service;
 }
 
@@ -74,59 +80,65 @@ const INSTALL_ALL = [
   "-e",
   'import("./scripts/setup/packages.mjs").then((m) => m.ensurePackages())',
 ];
-const installAll = () => start(INSTALL_ALL).ended();
-const whenUnpacking = (name: string) =>
-  eventually(() => assert.ok(existsSync(at(`node_modules/${name}`))), 240_000, 10);
+const installAll = () => startNode(INSTALL_ALL).ended();
+/** Resolves in the middle of an install, as soon as npm has begun to unpack this package. */
+const untilUnpacking = (name: string) =>
+  eventually(() => assert.ok(existsSync(inClone(`node_modules/${name}`))), INSTALL_WITHIN_MS, 10);
 
 test("a killed install heals, and two starts at once install only the service, once", async () => {
-  const killed = start(["scripts/start.mjs"]);
-  await whenUnpacking("pino");
+  const killed = startNode(["scripts/start.mjs"]);
+  await untilUnpacking("pino");
   await killed.stop("SIGKILL");
-  writeFileSync(at("node_modules/pino/left-over"), "");
+  // Stands for a half-written file, which the next install must remove.
+  writeFileSync(inClone("node_modules/pino/left-over"), "");
 
   // A second service on the same database would refuse to start.
-  const services = await Promise.all([serve(), serve({ TIDEGATE_DATA_DIRECTORY: at("second") })]);
+  const services = await Promise.all([
+    startService(),
+    startService({ TIDEGATE_DATA_DIRECTORY: inClone("other-data") }),
+  ]);
 
   const output = services.map((service) => service.output).join("");
   assert.deepEqual(output.match(/^Installing .*/gm), ["Installing the service with npm ..."]);
   for (const name of ["pino/left-over", "@nestjs/core", "@biomejs/biome", "typescript"])
-    assert.equal(existsSync(at(`node_modules/${name}`)), false, name);
+    assert.equal(existsSync(inClone(`node_modules/${name}`)), false, name);
   await Promise.all(services.map((service) => service.stop()));
 });
 
 test("an old Node runs the service on the pinned one, which survives the install of all packages", async () => {
   const port = await freePort();
-  const service = await serve({ NODE_OPTIONS: OLD_NODE, TIDEGATE_ADMIN_PORT: String(port) });
-  const unpackedAt = () => statSync(at("node_modules/preact/package.json")).ctimeMs;
-  const before = unpackedAt();
+  const service = await startService({ NODE_OPTIONS: OLD_NODE, TIDEGATE_ADMIN_PORT: String(port) });
+  const unpackedAt = () => statSync(inClone("node_modules/preact/package.json")).ctimeMs;
+  const unpackedAtFirst = unpackedAt();
 
   const { code, output } = await installAll();
 
   assert.equal(code, 0, output);
-  assert.equal(unpackedAt(), before, "the packages of the service were left alone");
+  assert.equal(unpackedAt(), unpackedAtFirst, "the packages of the service were left alone");
   for (const path of ["@nestjs/core", "typescript", "node/bin/node", ".cache/kept"])
-    assert.ok(existsSync(at(`node_modules/${path}`)), path);
+    assert.ok(existsSync(inClone(`node_modules/${path}`)), path);
   await assertServesDashboard(port);
   await service.stop();
 });
 
 test("after that, neither command installs or removes anything", async () => {
-  const service = await serve({ NODE_OPTIONS: OLD_NODE });
+  const service = await startService({ NODE_OPTIONS: OLD_NODE });
   await service.stop();
 
   assert.doesNotMatch(service.output, /Installing/);
   assert.deepEqual(await installAll(), { code: 0, output: "" });
   for (const path of ["package.json", "package-lock.json"])
-    assert.equal(readFileSync(at(path), "utf8"), read(path));
+    assert.equal(readFileSync(inClone(path), "utf8"), read(path));
 });
 
 test("after a change of the lock file, a start installs again, and keeps the tools", async () => {
-  writeFileSync(at("package-lock.json"), `${read("package-lock.json")}\n`);
-  rmSync(at("node_modules/koa"), { recursive: true });
+  writeFileSync(inClone("package-lock.json"), `${read("package-lock.json")}\n`);
+  // The service does not need koa, so only an install of all packages brings it back.
+  rmSync(inClone("node_modules/koa"), { recursive: true });
 
-  const service = await serve();
+  const service = await startService();
   await service.stop();
 
   assert.match(service.output, /^Installing all packages/);
-  assert.ok(existsSync(at("node_modules/koa")));
+  assert.ok(existsSync(inClone("node_modules/koa")));
 });

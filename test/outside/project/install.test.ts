@@ -1,4 +1,6 @@
-// Follows each page with an `npm install`, from an empty folder to its first result.
+// Follows each page that has an `npm install`, from an empty folder to its first result. Tidegate's packages come from
+// tarballs, which are packed once for all tests. `followPage` gives a test a terminal in an empty folder, and
+// `block(text)`, the page's first code block with that text. The terminal replaces the usual ports by free ones.
 
 import assert from "node:assert/strict";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
@@ -10,6 +12,7 @@ import { Terminal } from "tidegate-test-support/terminal";
 import { afterAll, beforeAll, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 
+/** The rest of a Nest application, around the module that the page shows. */
 const NEST_MAIN = `
 import { Controller, Get, Module } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
@@ -19,6 +22,7 @@ import { AppModule } from "./app.module.js";
 await (await NestFactory.create(Root)).listen(3000, "localhost");
 `;
 
+/** Its folder gets the tarballs, from the first block of docs/install.md. */
 const clone = new Terminal();
 beforeAll(async () => {
   clone.linkRepository();
@@ -26,8 +30,8 @@ beforeAll(async () => {
 });
 afterAll(() => clone.stop());
 
-/** Names the tarballs, as docs/install.md says. Other packages get the version that this repository uses. */
-function pinned(code: string): string {
+/** Rewrites an `npm install`: Tidegate's packages become tarballs, and others get the version of this repository. */
+function withPinnedPackages(code: string): string {
   const pin = (name: string) => {
     const { version } = JSON.parse(read(`node_modules/${name}/package.json`));
     const file = `${name}-${version}.tgz`;
@@ -35,6 +39,7 @@ function pinned(code: string): string {
   };
   return code.replace(/(?<=npm install ).*/, (line) => {
     const names = line.split(" ");
+    // The other packages of Tidegate depend on the library, which npm must not seek in the registry.
     const library = line.includes("tidegate-") ? ["tidegate"] : [];
     const packages = [...new Set([...names, ...library])];
     return `--prefix . ${packages.map(pin).join(" ")}`;
@@ -42,9 +47,14 @@ function pinned(code: string): string {
 }
 
 /** Sends the four requests of a start page, and compares the last response with the page. */
-async function seeDenial(terminal: Terminal, block: (text: string) => string): Promise<void> {
+async function assertFourthIsDenied(
+  terminal: Terminal,
+  block: (text: string) => string,
+): Promise<void> {
   const startMs = performance.now();
-  const responses = (await terminal.run(block("curl -i"))).toLowerCase().split(/(?=http\/1\.1 )/);
+  const output = await terminal.run(block("curl -i"));
+  // Each response begins with its status line.
+  const responses = output.toLowerCase().split(/(?=http\/1\.1 )/);
   const seconds = (performance.now() - startMs) / 1000;
 
   const statuses = responses.map((response) => response.split(" ")[1]);
@@ -78,12 +88,13 @@ test("stores.md counts in PostgreSQL and in SQLite", async (context) => {
   context.onTestFinished(() => postgres.stop());
 
   await followPage("docs/stores.md", async (terminal, block) => {
-    await terminal.run(pinned(block("npm install")));
+    await terminal.run(withPinnedPackages(block("npm install")));
     await terminal.write("postgres.mjs", block("postgresStore"));
     await terminal.write("sqlite.mjs", block("sqliteStore"));
 
-    for (const run of [`DATABASE_URL=${postgres.url} node postgres.mjs`, "node sqlite.mjs"])
-      assert.equal(await terminal.run(run), block("store 99"));
+    for (const command of [`DATABASE_URL=${postgres.url} node postgres.mjs`, "node sqlite.mjs"])
+      assert.equal(await terminal.run(command), block("store 99"));
+    // The file of SQLite has kept the count of the first run.
     assert.equal(await terminal.run("node sqlite.mjs"), "store 98\n");
   });
 });
@@ -91,10 +102,10 @@ test("stores.md counts in PostgreSQL and in SQLite", async (context) => {
 for (const tab of ["Express", "Fastify", "Fetch handlers", "Hono", "Koa"]) {
   test(`the tab ${tab} leads to a 429`, () =>
     followPage(`docs/start/http.md#${tab}`, async (terminal, block) => {
-      await terminal.run(pinned(block("npm install")));
+      await terminal.run(withPinnedPackages(block("npm install")));
       await terminal.write("server.mjs", block("import "));
       await terminal.start("node server.mjs", "3000");
-      await seeDenial(terminal, block);
+      await assertFourthIsDenied(terminal, block);
     }));
 }
 
@@ -102,24 +113,27 @@ test("the tab NestJS leads to a 429", () =>
   followPage("docs/start/http.md#NestJS", async (terminal, block) => {
     await terminal.write("package.json", '{ "type": "module" }');
     await terminal.write("src/main.ts", NEST_MAIN);
-    await terminal.run(pinned("npm install @nestjs/common @nestjs/core @nestjs/platform-express"));
-    await terminal.run(pinned(block("npm install")));
+    await terminal.run(
+      withPinnedPackages("npm install @nestjs/common @nestjs/core @nestjs/platform-express"),
+    );
+    await terminal.run(withPinnedPackages(block("npm install")));
     await terminal.write("src/app.module.ts", block("AppModule"));
 
     await terminal.start(
       "tsc --noCheck --experimentalDecorators src/*.ts; node src/main.js",
       "3000",
     );
-    await seeDenial(terminal, (text) => block(text).replaceAll("3-per-1m", "api"));
+    // The page shows the policy name "3-per-1m", but this tab calls its policy "api".
+    await assertFourthIsDenied(terminal, (text) => block(text).replaceAll("3-per-1m", "api"));
   }));
 
 test("the tab Next.js leads to a 429", () =>
   followPage("docs/start/http.md#Next.js", async (terminal, block) => {
     await terminal.run("npm install --prefix . next@16.5.3 react@19.2.0 react-dom@19.2.0");
-    await terminal.run(pinned(block("npm install")));
+    await terminal.run(withPinnedPackages(block("npm install")));
     await terminal.write("app/api/hello/route.js", block("export const GET"));
     await terminal.start("NEXT_TELEMETRY_DISABLED=1 npx next dev --hostname localhost", "3000");
-    await seeDenial(terminal, (text) =>
+    await assertFourthIsDenied(terminal, (text) =>
       block(text).replace(":3000", "$&/api/hello").replaceAll("3-per-1m", "api"),
     );
   }));
@@ -127,7 +141,7 @@ test("the tab Next.js leads to a 429", () =>
 for (const page of ["docs/start/grpc.md", "docs/start/socket-io.md", "docs/start/ws.md"]) {
   test(`${page} leads to its output`, () =>
     followPage(page, async (terminal, block) => {
-      await terminal.run(pinned(block("npm install")));
+      await terminal.run(withPinnedPackages(block("npm install")));
       await terminal.write("demo.mjs", block("import "));
 
       const output = codeBlocks(page).find(({ flags }) => "output" in flags)!.code;
@@ -140,7 +154,7 @@ for (const page of ["docs/redis.md", "docs/drop-in.md", "packages/tidegate/npm-r
     followPage(page, async (terminal, block) => {
       const redis = await startRedis();
       t.onTestFinished(redis.stop);
-      await terminal.run(pinned(block("npm install")));
+      await terminal.run(withPinnedPackages(block("npm install")));
       await terminal.write(
         "check.mjs",
         `import { createLimiter, tokenBucket } from "tidegate";
@@ -158,9 +172,10 @@ for (const page of ["docs/redis.md", "docs/drop-in.md", "packages/tidegate/npm-r
 for (const page of ["docs/client.md", "packages/client/npm-readme.md"]) {
   test(`${page} leads to a call of the service`, () =>
     followPage(page, async (terminal, block) => {
-      await terminal.start(pinned(block("npm install")));
+      await terminal.start(withPinnedPackages(block("npm install")));
       await terminal.write("client.mts", block("import "));
 
+      // grep fails until the service has counted a request.
       await eventually(() =>
         terminal.run(
           "node client.mts; curl -s localhost:8082/metrics | grep '^rate_limiter_request_total.* [1-9]'",
@@ -171,13 +186,13 @@ for (const page of ["docs/client.md", "packages/client/npm-readme.md"]) {
 
 test("the README of the server leads to a decision", () =>
   followPage("packages/server/npm-readme.md", async (terminal, block) => {
-    await terminal.start(pinned(block("npm install")));
+    await terminal.start(withPinnedPackages(block("npm install")));
     assert.match(await terminal.run(block("curl")), /"allowed":true/);
   }));
 
 test("service.md leads to a denial", () =>
   followPage("docs/start/service.md", async (terminal, block) => {
-    await terminal.run(pinned(block("npm install")));
+    await terminal.run(withPinnedPackages(block("npm install")));
     await terminal.write("tidegate.yaml", block("policies:"));
     await terminal.start(block("tidegate serve"));
     assert.equal(await terminal.run(block("curl")), block('"allowed":false'));

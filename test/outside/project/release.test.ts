@@ -1,5 +1,6 @@
-// Makes a release of a copy of the repository, as releases.md says, and runs the scripts of the release workflow
-// against a stand-in for npm and for a container registry.
+// Rehearses a release. The set-up copies the repository, gives the copy a bare `origin` beside it, and raises the
+// version with the commands of docs/contributing/releases.md. The tests then run the scripts of the release workflow,
+// against one small server that stands in for both npm and a container registry.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -17,10 +18,10 @@ import { afterAll, beforeAll, test } from "vitest";
 import { parse } from "yaml";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
-const { version: FORMER } = JSON.parse(read("package.json"));
-const [major, minor] = FORMER.split(/[.-]/).map(Number);
+const { version: OLD_VERSION } = JSON.parse(read("package.json"));
+const [major, minor] = OLD_VERSION.split(/[.-]/).map(Number);
 // After 1.2.0-rc.1, the next minor version is 1.2.0.
-const NEXT = `${major}.${FORMER.includes(".0-") ? minor : minor + 1}.0`;
+const NEW_VERSION = `${major}.${OLD_VERSION.includes(".0-") ? minor : minor + 1}.0`;
 
 const temporary = temporaryFolder("release");
 const copy = join(temporary, "copy");
@@ -31,6 +32,7 @@ const registry = createServer(async (request, response) => {
   const path = request.url!.replace(/\?.*/, "");
   const body = await buffer(request);
 
+  // A POST begins the upload of a layer, and is told where to PUT it.
   if (request.method === "POST") return response.writeHead(202, { location: path }).end();
   if (request.method !== "PUT") {
     const found = request.method === "GET" ? stored.get(path) : undefined;
@@ -44,13 +46,14 @@ const registry = createServer(async (request, response) => {
 });
 let host: string;
 
+/** Runs a script in the copy, and returns its output. Rejects at the first command that fails. */
 async function shell(script: string, env: object = {}): Promise<string> {
   const options = { cwd: copy, env: { ...userEnvironment, ...env } };
   return (await promisify(execFile)("bash", ["-ec", script], options)).stdout;
 }
 
-/** Runs the script of a step of the release workflow, as GitHub does. */
-function step(id: string, env: object = {}, prelude = ""): Promise<string> {
+/** Runs the script of a step as GitHub does, after the shell code in `prelude`. */
+function runWorkflowStep(id: string, env: object = {}, prelude = ""): Promise<string> {
   const jobs: { steps?: { id?: string; run: string }[] }[] = Object.values(
     parse(read(".github/workflows/release.yml")).jobs,
   );
@@ -58,7 +61,7 @@ function step(id: string, env: object = {}, prelude = ""): Promise<string> {
   return shell(prelude + run, {
     GITHUB_SERVER_URL: "https://git.example.com",
     GITHUB_REPOSITORY: "Some-Owner/Limiter",
-    GITHUB_REF_NAME: `v${NEXT}`,
+    GITHUB_REF_NAME: `v${NEW_VERSION}`,
     RUNNER_TEMP: temporary,
     REGISTRY: host,
     ...env,
@@ -87,60 +90,68 @@ test("actionlint and shellcheck accept the workflows", async () => {
 });
 
 test("one command sets the version everywhere, dates the changelog, commits and tags", async () => {
-  assert.equal(await shell("git status --short; git -C ../origin tag"), `v${NEXT}\n`);
+  assert.equal(await shell("git status --short; git -C ../origin tag"), `v${NEW_VERSION}\n`);
 
   // Only files about the past may keep the former version. Lock files have other packages of the same version.
   const past = "':!CHANGELOG.md' ':!findings' ':!docs/design' ':!docs/measurements'";
-  const findFormer = `git grep -I -E '(^|[^0-9.^])${FORMER.replaceAll(".", "[.]")}([^0-9]|$)'`;
+  // Matches the exact version, but no range such as ^1.2.0, and no part of a longer number.
+  const findFormer = `git grep -I -E '(^|[^0-9.^])${OLD_VERSION.replaceAll(".", "[.]")}([^0-9]|$)'`;
   const leftOver = await shell(
     `${findFormer} -- ${past} ':!*package-lock.json' ':!*.test.ts' || true`,
   );
   assert.equal(leftOver, "");
 
   const changelog = readFileSync(join(copy, "CHANGELOG.md"), "utf8");
-  assert.match(changelog, new RegExp(`\n## Unreleased\n\n## ${NEXT} - \\d{4}-\\d\\d-\\d\\d\n`));
+  assert.match(
+    changelog,
+    new RegExp(`\n## Unreleased\n\n## ${NEW_VERSION} - \\d{4}-\\d\\d-\\d\\d\n`),
+  );
 });
 
 test("a first release keeps the version that the packages have, and only dates the changelog", {
   // A pre-release has no entry.
-  skip: FORMER.includes("-"),
+  skip: OLD_VERSION.includes("-"),
 }, async () => {
+  // In a clone from before the release, `npm version` gets the version that is already there.
   const output =
     await shell(`git clone -q --no-tags . ../first; cd ../first; git reset -q --hard HEAD^
     git config user.name Ada; git config user.email ada@example.com
-    npm version ${FORMER} > /dev/null; git describe; git diff --unified=0 HEAD^ | grep '^[+-]'`);
+    npm version ${OLD_VERSION} > /dev/null; git describe; git diff --unified=0 HEAD^ | grep '^[+-]'`);
   assert.equal(
     output.replace(/\d{4}-\d\d-\d\d/, "DATE"),
-    `v${FORMER}\n--- a/CHANGELOG.md\n+++ b/CHANGELOG.md\n+## ${FORMER} - DATE\n+\n`,
+    `v${OLD_VERSION}\n--- a/CHANGELOG.md\n+++ b/CHANGELOG.md\n+## ${OLD_VERSION} - DATE\n+\n`,
   );
 });
 
 test("a release needs the tag of its version, and a registry", async () => {
-  await step("check");
+  await runWorkflowStep("check");
 
-  const failure = (pattern: RegExp) => (error: { stdout: string }) => pattern.test(error.stdout);
-  await assert.rejects(step("check", { GITHUB_REF_NAME: "v0.0.0" }), failure(/tag is v0\.0\.0/));
-  await assert.rejects(step("check", { REGISTRY: "" }), failure(/variable REGISTRY/));
+  const printed = (pattern: RegExp) => (error: { stdout: string }) => pattern.test(error.stdout);
+  await assert.rejects(
+    runWorkflowStep("check", { GITHUB_REF_NAME: "v0.0.0" }),
+    printed(/tag is v0\.0\.0/),
+  );
+  await assert.rejects(runWorkflowStep("check", { REGISTRY: "" }), printed(/variable REGISTRY/));
 });
 
 test("the published chart names the published image", async () => {
-  // The stand-in has no certificate.
+  // The stand-in has no certificate, so this shell function adds --plain-http to `helm push`.
   const plainHttpHelm = 'helm() { command helm "$@" $([ $1 != push ] || echo --plain-http); }\n';
 
-  await step("chart", {}, plainHttpHelm);
+  await runWorkflowStep("chart", {}, plainHttpHelm);
 
-  const manifest = `/v2/some-owner/charts/tidegate/manifests/${NEXT}`;
+  const manifest = `/v2/some-owner/charts/tidegate/manifests/${NEW_VERSION}`;
   assert.ok(stored.has(manifest), [...stored.keys()].join());
   const objects = await shell(
-    `helm template ../tidegate-${NEXT}.tgz --set counts.trialValkey=true`,
+    `helm template ../tidegate-${NEW_VERSION}.tgz --set counts.trialValkey=true`,
   );
-  assert.ok(objects.includes(`image: ${host}/some-owner/limiter:${NEXT}\n`), objects);
+  assert.ok(objects.includes(`image: ${host}/some-owner/limiter:${NEW_VERSION}\n`), objects);
 });
 
 test("the packages are published with their repository, dependencies first; a second run skips them", {
   tags: "release",
 }, async () => {
-  await step("install");
+  await runWorkflowStep("install");
   const env = {
     NPM_TOKEN: "a-token",
     npm_config_registry: `http://${host}/`,
@@ -148,34 +159,39 @@ test("the packages are published with their repository, dependencies first; a se
     npm_config_cache: join(temporary, "cache"),
   };
 
-  await step("packages", env);
+  await runWorkflowStep("packages", env);
 
-  const order = [...stored.keys()];
+  const uploadOrder = [...stored.keys()];
   for (const { name } of PACKAGES.map(({ manifest }) => manifest)) {
     const { body, headers } = stored.get(`/${name}`)!;
     const published = JSON.parse(String(body));
-    const { repository, dependencies, peerDependencies } = published.versions[NEXT];
+    const { repository, dependencies, peerDependencies } = published.versions[NEW_VERSION];
     assert.equal(headers.authorization, "Bearer a-token");
-    assert.deepEqual(published["dist-tags"], { latest: NEXT });
+    assert.deepEqual(published["dist-tags"], { latest: NEW_VERSION });
     assert.equal(repository.url, "git+https://git.example.com/Some-Owner/Limiter.git");
 
     const needed = { ...dependencies, ...peerDependencies };
     assert.equal("tidegate" in needed, name !== "tidegate");
-    for (const other of Object.keys(needed).filter((one) => one.startsWith("tidegate"))) {
-      assert.equal(needed[other], NEXT);
-      assert.ok(order.indexOf(`/${other}`) < order.indexOf(`/${name}`), `${other} before ${name}`);
+    for (const other of Object.keys(needed).filter((dependency) =>
+      dependency.startsWith("tidegate"),
+    )) {
+      assert.equal(needed[other], NEW_VERSION);
+      assert.ok(
+        uploadOrder.indexOf(`/${other}`) < uploadOrder.indexOf(`/${name}`),
+        `${other} before ${name}`,
+      );
     }
   }
 
   // A second run fails with a 403 unless it skips what is already published.
   stored.delete("/tidegate-client");
-  await step("packages", env);
+  await runWorkflowStep("packages", env);
   assert.ok(stored.has("/tidegate-client"));
 });
 
 test("the wheel has the version of the release, and installs", { tags: "release" }, async () => {
-  await step("wheel");
-  await shell(`python3 -m pip install --no-index --find-links ../wheel --target ../site tidegate-client==${NEXT}
+  await runWorkflowStep("wheel");
+  await shell(`python3 -m pip install --no-index --find-links ../wheel --target ../site tidegate-client==${NEW_VERSION}
     PYTHONPATH=../site python3 -c "from tidegate_client import Client"`);
 });
 
@@ -184,10 +200,10 @@ test("the tagged Go module builds under the repository's address; a second run k
 }, async () => {
   await shell("git clone -q --branch main ../origin ../runner");
 
-  await step("go", {}, "cd ../runner\n");
-  await step("go", {}, "cd ../runner\n");
+  await runWorkflowStep("go", {}, "cd ../runner\n");
+  await runWorkflowStep("go", {}, "cd ../runner\n");
 
-  const built = await shell(`git clone -q --branch clients/go/v${NEXT} ../origin ../module
+  const built = await shell(`git clone -q --branch clients/go/v${NEW_VERSION} ../origin ../module
     cd ../module/clients/go; go vet ./...; go list -m`);
   assert.match(built, /^git\.example\.com\/Some-Owner\/Limiter\/clients\/go/);
 });

@@ -1,4 +1,6 @@
-// Builds the documentation site, and reads it in Chromium from a plain file server.
+// Builds the documentation site once, and reads it in Chromium from a plain file server. The tests cover its
+// navigation, its search, and the reference that is generated from docstrings. Selectors that begin with `.rp-` belong
+// to the theme of Rspress.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -28,8 +30,8 @@ afterAll(() => server.close());
 await once(server, "listening");
 const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
 
-/** The test fails on any error of the page, and on any request to another host. */
-async function open(scope: Scope, path: string, width = 1_400): Promise<Page> {
+/** Opens a page of the site. The test fails on any error of the page, and on any request to another host. */
+async function openPage(scope: Scope, path: string, width = 1_400): Promise<Page> {
   const page = await browser.newPage({ viewport: { width, height: 900 } });
   page.setDefaultTimeout(60_000);
 
@@ -61,7 +63,7 @@ test("no page or style sheet embeds a file of another host", () => {
 });
 
 test("the sidebar leads to a page with its picture", async (t) => {
-  const page = await open(t, "faq.html");
+  const page = await openPage(t, "faq.html");
   // A click can miss the link while its group unfolds.
   await eventually(async () => {
     await page
@@ -90,54 +92,65 @@ async function search(page: Page, words: string): Promise<string[]> {
 
 /** Questions as users type them, and the page that answers each. */
 const QUESTIONS = {
+  // Getting started
   "how do I rate limit an express app": "start/http",
   "fastapi middleware": "start/python",
+  "nestjs guard": "start/http",
+
+  // Recipes
   "prevent brute force on login": "recipes/login",
-  "allowlist an IP address": "policies",
   "prepaid credits": "recipes/plans",
   "different limits for free and paid users": "recipes/plans",
-  "what happens if redis is down": "failures",
-  upgrade: "operations",
+  "limit openai spending per user": "recipes/llm-tokens",
+  "throttle calls to a third-party API": "recipes/background-jobs",
+  "server action": "recipes/server-actions",
+  SvelteKit: "recipes/sveltekit",
+  "GraphQL cost": "recipes/graphql",
+  "limit each MCP tool": "recipes/mcp",
+  "monthly quota per API key": "recipes/plans",
+
+  // Policies, middleware and calls
+  "allowlist an IP address": "policies",
   "get the real client IP behind a load balancer": "middleware",
   "customize the 429 response": "middleware",
   "token bucket vs sliding window": "algorithms",
-  "share limits across multiple servers": "coordination",
-  "can I use postgres instead of redis": "stores",
-  "limit openai spending per user": "recipes/llm-tokens",
-  "throttle calls to a third-party API": "recipes/background-jobs",
   "unit testing without redis": "testing",
-  "prometheus metrics": "monitoring",
-  "migrate to Redis": "migrate-to-redis",
-  "restore a backup": "backup",
-  "helm chart": "kubernetes",
   "change a limit without restarting": "policies",
-  "is it ready for production": "production",
-  timeout: "failures",
   "skip health checks": "middleware",
   "reset a user's counter": "calls",
-  "server action": "recipes/server-actions",
-  SvelteKit: "recipes/sveltekit",
+  "whitelist a customer": "policies",
+  "ban an abusive user": "policies",
+  "rate limit by user id": "middleware",
+  "trust proxy x-forwarded-for": "middleware",
+  "reset counter after login": "calls",
+  "jest mock time": "testing",
+
+  // Stores and their failures
+  "what happens if redis is down": "failures",
+  "share limits across multiple servers": "coordination",
+  "can I use postgres instead of redis": "stores",
+  "migrate to Redis": "migrate-to-redis",
+  timeout: "failures",
   Prisma: "stores",
-  "GraphQL cost": "recipes/graphql",
+  "redis down fail open": "failures",
+  "reuse existing ioredis client": "redis",
+
+  // Operations
+  upgrade: "operations",
+  "prometheus metrics": "monitoring",
+  "restore a backup": "backup",
+  "helm chart": "kubernetes",
+  "is it ready for production": "production",
+
+  // Platforms and common doubts
   "does it work on Vercel": "faq",
   "AWS Lambda": "faq",
   Supabase: "faq",
   "is MySQL supported": "faq",
   ElastiCache: "faq",
-  "whitelist a customer": "policies",
-  "ban an abusive user": "policies",
-  "limit each MCP tool": "recipes/mcp",
   "OTP SMS codes": "faq",
   "does it stop DDoS": "faq",
   GDPR: "faq",
-  "monthly quota per API key": "recipes/plans",
-  "rate limit by user id": "middleware",
-  "trust proxy x-forwarded-for": "middleware",
-  "redis down fail open": "failures",
-  "reuse existing ioredis client": "redis",
-  "reset counter after login": "calls",
-  "nestjs guard": "start/http",
-  "jest mock time": "testing",
   "commonjs require": "runtimes",
 };
 
@@ -145,15 +158,15 @@ describe("the search answers questions", () => {
   const scope = suiteScope();
   let page: Page;
   beforeAll(async () => {
-    page = await open(scope, "");
+    page = await openPage(scope, "");
   });
 
   for (const [question, answer] of Object.entries(QUESTIONS)) {
     test(`"${question}" finds ${answer} among the first three`, async () => {
-      const first = (await search(page, question)).slice(0, 3);
+      const topThree = (await search(page, question)).slice(0, 3);
       assert.ok(
-        first.some((link) => link.startsWith(`/${answer}.html`)),
-        first.join(" "),
+        topThree.some((link) => link.startsWith(`/${answer}.html`)),
+        topThree.join(" "),
       );
     });
   }
@@ -187,6 +200,7 @@ test("llms.txt leads to the Markdown of every page in the sidebar", async () => 
   const text = await get("llms.txt");
   assert.match(text, /^# Tidegate\n\n> .+\n\n## Start\n/);
 
+  // Each page is a line "- [TITLE](PATH.md)", perhaps with ": SUMMARY".
   const links = [...text.matchAll(/^- \[.+?\]\((\S+\.md)\)(: .+)?$/gm)];
   assert.equal(links.length, read("docs/README.md").match(/^- /gm)!.length);
   for (const [, path] of links) assert.match(await get(path!), /^# /m, path);
@@ -201,14 +215,14 @@ test("the browser builds no index, and the one of the build has only pages for u
 });
 
 test("a link to a measurement leads to its copy", async (t) => {
-  const page = await open(t, "gossip.html");
+  const page = await openPage(t, "gossip.html");
 
   const opened = page.waitForEvent("popup");
   await page.getByRole("link", { name: "close to the limit" }).click();
   assert.match(await (await opened).locator(":target").innerText(), /Typical figures/);
 });
 
-test("in a workflow, it leads to the repository", async () => {
+test("in a workflow, a link to a measurement leads to the repository", async () => {
   const directory = temporaryFolder("site");
   const { copyPages } = await import(`${ROOT}site/pages.mjs`);
   const reference = { pageOf: (_: string, path: string) => /\.ts$/.exec(path)?.[0] };
@@ -225,7 +239,7 @@ test("in a workflow, it leads to the repository", async () => {
 });
 
 test("the landing page has the logo of the dashboard, the version, and the way to install", async (t) => {
-  const page = await open(t, "");
+  const page = await openPage(t, "");
   const { version } = JSON.parse(read("packages/tidegate/package.json"));
   await page
     .locator("header")
@@ -233,6 +247,7 @@ test("the landing page has the logo of the dashboard, the version, and the way t
     .waitFor();
 
   await page.locator("header img[src$='icon.svg']").evaluate((image) => image.decode());
+  // The attribute `d` is the outline of the logo.
   const [drawing] = / d="[^"]+"/.exec(read(`${HTML}/icon.svg`))!;
   assert.ok(read("packages/server/src/frontends/admin/dashboard-files.ts").includes(drawing));
 
@@ -241,8 +256,9 @@ test("the landing page has the logo of the dashboard, the version, and the way t
   await page.waitForURL("**/start/service.html");
 });
 
+/** Goes from the landing page to the reference of a type, in two clicks. */
 async function openReference(t: TestContext, name: string): Promise<Page> {
-  const page = await open(t, "");
+  const page = await openPage(t, "");
   await page.locator("header").getByRole("link", { name: "Reference" }).click();
   await page.locator(".rp-doc").getByRole("link", { name, exact: true }).click();
   await page.getByRole("heading", { name: `${name} in tidegate` }).waitFor();
@@ -254,6 +270,7 @@ test("two clicks lead to every option of createLimiter, with its default", async
   const rows = await page.locator(".rp-doc tbody tr").allInnerTexts();
 
   const source = read("packages/tidegate/src/limiter-options.ts");
+  // The public options are the fields before the first one that is marked as internal.
   const names = source.slice(0, source.indexOf("@internal")).match(/(?<=^ {2}readonly )\w+\??/gm);
   const listed = rows.map((row) => row.trim().split(/\s/)[0]);
   assert.deepEqual(listed, names);
@@ -272,7 +289,7 @@ test("two clicks lead to every telemetry hook", async (t) => {
 });
 
 test("the overview of the reference leads to each public entry point", async (t) => {
-  const page = await open(t, "reference/index.html");
+  const page = await openPage(t, "reference/index.html");
 
   const { exports } = JSON.parse(read("packages/tidegate/package.json"));
   const names = Object.keys(exports)
@@ -286,18 +303,23 @@ test("the overview of the reference leads to each public entry point", async (t)
   );
 });
 
-test("a missing docstring, export or example fails the reference", () => {
+/** Copies what the build of the reference needs, and returns the folder. */
+function copySources(): string {
   const copy = temporaryFolder("site");
   const needed = /^(packages\/[^/]+\/(src\/|package)|scripts\/|site\/|tsconfig|package)/;
   for (const file of allFiles().filter((path) => needed.test(path)))
     cpSync(ROOT + file, join(copy, file));
   for (const folder of ["node_modules", "site/node_modules"])
     symlinkSync(ROOT + folder, join(copy, folder));
+  return copy;
+}
 
-  const gap = `interface Hidden {}
+test("a missing docstring, export or example fails the reference", () => {
+  const copy = copySources();
+  const faultyExports = `interface Hidden {}
     /** Options. */ export interface NewOptions { bare: Hidden }
     /** A function. */ export function added() {}`;
-  appendFileSync(join(copy, "packages/tidegate/src/index.ts"), gap);
+  appendFileSync(join(copy, "packages/tidegate/src/index.ts"), faultyExports);
 
   const program = '(await import("./site/reference.mjs")).writeReference("pages")';
   const { status, stdout, stderr } = spawnSync(process.execPath, ["-e", program], {
@@ -311,13 +333,15 @@ test("a missing docstring, export or example fails the reference", () => {
   assert.match(stdout + stderr, /Hidden, defined in .* but not included/);
 });
 
+const PHONE_WIDTH = 400;
+
 for (const path of [
   "index.html",
   "start/http.html",
   "reference/tidegate/interfaces/LimiterOptions.html",
 ]) {
   test(`${path} does not widen the page of a phone`, async (t) => {
-    const page = await open(t, path, 400);
-    assert.ok((await page.locator("html").evaluate((html) => html.scrollWidth)) <= 400);
+    const page = await openPage(t, path, PHONE_WIDTH);
+    assert.ok((await page.locator("html").evaluate((html) => html.scrollWidth)) <= PHONE_WIDTH);
   });
 }

@@ -1,4 +1,6 @@
-// Blocks of the documentation that need other programs, such as grpcurl, ghz, redis-cli and openssl.
+// Runs the blocks of the documentation that need other programs, such as grpcurl, ghz and redis-cli. `followPage` gives
+// a test a terminal in an empty folder, and `block(text)`, the page's first code block with that text. The terminal
+// replaces the usual ports by free ones.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -10,14 +12,14 @@ import { read } from "../../tidy/repository-files.ts";
 test("npm start prints a command that works", () =>
   followPage("README.md", async (terminal, block) => {
     terminal.linkRepository();
-    // .ci/run has the second command.
+    // The block also has `npm test`, which .ci/run covers.
     const output = await terminal.start(block("npm start").replace("npm test\n", ""));
 
-    const printed = await eventually(() => /^ *(curl .*)$/m.exec(output())![1]!);
-    assert.match(await terminal.run(printed), /"allowed":true/);
+    const printedCurl = await eventually(() => /^ *(curl .*)$/m.exec(output())![1]!);
+    assert.match(await terminal.run(printedCurl), /"allowed":true/);
 
-    const [, pack] = /`(npm pack .*?)`/.exec(read("README.md"))!;
-    assert.match(await terminal.run(pack!), /^tidegate-.*\.tgz$/m);
+    const [, packCommand] = /`(npm pack .*?)`/.exec(read("README.md"))!;
+    assert.match(await terminal.run(packCommand!), /^tidegate-.*\.tgz$/m);
   }));
 
 test("grpcurl lists the service, and calls it", () =>
@@ -37,10 +39,12 @@ test("redis-cli prints the transcripts", () =>
       await terminal.write("tidegate.yaml", block(yaml));
       await terminal.start("tidegate serve", "8084");
 
+      // A transcript is a line "$ COMMAND", followed by its output.
       const [, command, output] = /^\$ (.*?)\n(.*)/s.exec(block(transcript))!;
       // In a terminal, --no-raw is the default.
       assert.equal(await terminal.run(command!.replace(" ", " --no-raw ")), output);
 
+      // Mass insertion, with one PING in the raw protocol.
       const piped = String.raw`printf '*1\r\n$4\r\nPING\r\n' | redis-cli -p 8084 --pipe`;
       assert.match(await terminal.run(piped), /errors: 0, replies: 1/);
       await terminal.stop();
@@ -53,9 +57,11 @@ test("three services share one count by gossip", () =>
     const log = await terminal.start(`export TIDEGATE_PEERS_PORT=8083\n${block("npm start &")}`);
     await eventually(() => assert.equal(log().match(/"joined/g)?.length, 3, log()));
 
-    assert.equal((await terminal.run(block("for port"))).match(/^\{"allowed":true/gm)?.length, 6);
+    // The page sends two checks to each of the three services.
+    const decisions = await terminal.run(block("for port"));
+    assert.equal(decisions.match(/^\{"allowed":true/gm)?.length, 6);
 
-    // On a busy machine, counts arrive later than the page waits, and a unit may return. A node alone has 98.
+    // Of 100 units, 94 remain, or 95 if one has been refilled meanwhile. Without gossip, each service would have 98.
     for (const port of [8080, 8090, 8100]) {
       const status = `curl -s 'localhost:${port}/v1/status?policy=api&key=user:42'`;
       await eventually(async () => assert.match(await terminal.run(status), /"remaining":9[45]/));
@@ -69,6 +75,7 @@ test("ghz and autocannon load the service, and it and Redis report the five figu
     await redis.client.set("key", "db0 is listed only if it has a key");
     await terminal.start(`TIDEGATE_STORE=${redis.url} tidegate serve`, "8082");
 
+    // The page's loads are cut to 500 requests each, so the service counts 1,000.
     const ghz = await terminal.run(block("ghz").replace("150000", "500"));
     assert.match(ghz, /\[OK\] +500 responses/);
 

@@ -1,5 +1,8 @@
-// Budgets of tokens with the two calls that Envoy Gateway configures. Tidegate and envoyproxy/ratelimit each stand
-// behind a real Envoy, and get the same variables, limits and requests. The results are the table of the page.
+// For a budget of tokens, Envoy Gateway calls the rate limit service twice: before the request with a cost of 0, and
+// after the response with the tokens that it used. Here Tidegate and the original, envoyproxy/ratelimit, each stand
+// behind a real Envoy, and get the same variables, limits and requests. Each case describes its outcome in words, which
+// must equal its row in docs/measurements/envoy-ratelimit.md. A request names the rules that count it by headers, such
+// as `tenant: "a"`, and each case has a letter of its own as the key.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -14,14 +17,14 @@ import { readSeries } from "../../../packages/server/test/telemetry/read-series.
 import { read } from "../../tidy/repository-files.ts";
 import {
   actionsOf,
+  containerVariables,
   FROM_METADATA,
-  resourcesOf,
   startGateway,
   startXdsServer,
-  variablesOf,
+  xdsResourcesOf,
 } from "./gateway-parts.ts";
 
-/** A budget has a request cost of 0, and takes the response's header x-tokens. Each rule counts its own header. */
+/** Returns Envoy's two calls for a budget. By default, the second charges the response's header x-tokens. */
 const budget = (key: string, cost: object = { format: "%RESP(x-tokens)%" }) => {
   const rule = { actions: actionsOf(key, key), limit: FROM_METADATA };
   return [
@@ -37,8 +40,9 @@ const RATE_LIMITS = [
 const limitOf = (requestsPerUnit: number, unit = "YEAR") => ({
   rateLimit: { unit, requestsPerUnit },
 });
+/** Returns the limits of all rules. Only the window of `calls` changes during the tests. */
 const limitsOf = (callsUnit?: string) =>
-  resourcesOf([
+  xdsResourcesOf([
     { key: "tenant", ...limitOf(1_000) },
     { key: "trial", ...limitOf(1_000), shadowMode: true },
     { key: "brief", ...limitOf(1_000, "MINUTE") },
@@ -67,11 +71,11 @@ async function senderOf(scope: Scope, grpcPort: number): Promise<Send> {
 }
 
 /** Starts both services, each behind an Envoy. In `senders`, that of the original comes first. */
-async function startBoth(scope: Scope) {
+async function startServices(scope: Scope) {
   const [redis, xdsPort] = [await startRedis(), await freePort()];
   scope.onTestFinished(() => redis.stop());
   const xds = await startXdsServer(scope, xdsPort);
-  const variables = variablesOf(xdsPort, redis.port);
+  const variables = containerVariables(xdsPort, redis.port);
 
   const [PORT, GRPC_PORT, DEBUG_PORT] = await inTurn([1, 2, 3], async () => `${await freePort()}`);
   const env = { ...variables, PATH: process.env.PATH, PORT, GRPC_PORT, DEBUG_PORT };
@@ -80,10 +84,10 @@ async function startBoth(scope: Scope) {
     original.kill("SIGKILL");
   });
 
-  const own = await startRatelimit(scope, "", variables, ["/bin/ratelimit", "--an-argument"]);
+  const tidegate = await startRatelimit(scope, "", variables, ["/bin/ratelimit", "--an-argument"]);
   await eventually(() => fetch(`http://127.0.0.1:${PORT}/healthcheck`));
 
-  const ports = [Number(GRPC_PORT), own.addresses.grpc.port];
+  const ports = [Number(GRPC_PORT), tidegate.addresses.grpc.port];
   const senders = await inTurn(ports, (port) => senderOf(scope, port));
 
   /** Resolves when both services have the limit of `calls` with this window. */
@@ -97,13 +101,13 @@ async function startBoth(scope: Scope) {
     }
   }
 
-  return { senders, own, setLimits };
+  return { senders, tidegate, setLimits };
 }
 
 /** Sends a request for each answer, which is a number of tokens. Returns the statuses, such as "200 429". */
 const statuses = async (send: Send, headers: Headers, ...answers: (number | undefined)[]) =>
   (await inTurn(answers, async (tokens) => (await send(headers, tokens)).status)).join(" ");
-const left = async (send: Send, headers: Headers) =>
+const unitsLeft = async (send: Send, headers: Headers) =>
   `${(await send(headers)).headers.get("x-ratelimit-remaining")} left`;
 
 const DAY_SECONDS = 86_400;
@@ -117,23 +121,23 @@ function endOf(unit: "day" | "year", seconds: string | null): string {
   return beyond < 60 ? `the end of the ${unit}` : `${seconds} s`;
 }
 
-/** By the first column of the page's table. */
+/** The cases, by the first cell of their row. The header x-limit sets a limit through Envoy's metadata. */
 const CASES: Record<string, (send: Send) => Promise<string>> = {
   "150 spent under a limit of 100 from metadata, which then goes": async (send) => {
     const before = await statuses(send, { tenant: "a", "x-limit": 100 }, 150, 1);
-    return `${before}, ${await left(send, { tenant: "a" })}`;
+    return `${before}, ${await unitsLeft(send, { tenant: "a" })}`;
   },
   "5,000 spent, then a limit of 6,000 from metadata": async (send) => {
     await send({ tenant: "b" }, 5_000);
-    return left(send, { tenant: "b", "x-limit": 6_000 });
+    return unitsLeft(send, { tenant: "b", "x-limit": 6_000 });
   },
   "a fixed charge of 1 beside a charge that does not fit": async (send) => {
     await send({ tenant: "c", answers: "c" }, 5_000);
-    return left(send, { answers: "c" });
+    return unitsLeft(send, { answers: "c" });
   },
   "two fixed charges of 1 under a limit of 0 from metadata": async (send) => {
     const before = await statuses(send, { answers: "d", "x-limit": 0 }, undefined, undefined);
-    return `${before}, ${await left(send, { answers: "d" })}`;
+    return `${before}, ${await unitsLeft(send, { answers: "d" })}`;
   },
   "`Retry-After` if a budget per minute and a daily limit are used up": async (send) => {
     await send({ brief: "e", daily: "e" }, 2_000);
@@ -142,24 +146,34 @@ const CASES: Record<string, (send: Send) => Promise<string>> = {
   "`x-ratelimit-reset` of an unused budget": async (send) =>
     endOf("year", (await send({ tenant: "f" })).headers.get("x-ratelimit-reset")),
   "shadow mode, with answers of 600": async (send) =>
-    `${await statuses(send, { trial: "g" }, 600, 600, 600)}, ${await left(send, { trial: "g" })}`,
+    `${await statuses(send, { trial: "g" }, 600, 600, 600)}, ${await unitsLeft(send, { trial: "g" })}`,
   "shadow mode, with a limit of 100 from metadata": (send) =>
     statuses(send, { trial: "h", "x-limit": 100 }, 600, 600),
   "answers of 500": (send) => statuses(send, { tenant: "i" }, 500, 500, 500, 500),
 };
 
+/** Reads from Tidegate's metrics how many requests it has allowed and denied. */
+async function readTotals(adminUrl: string) {
+  const series = readSeries(await (await fetch(`${adminUrl}/metrics`)).text());
+  const sum = (allowed: boolean) =>
+    [...series]
+      .filter(([name]) => name.match(`^rate_limiter_request_total.*allowed="${allowed}"`))
+      .reduce((total, [, value]) => total + value, 0);
+  return { allowed: sum(true), denied: sum(false) };
+}
+
 describe("budgets, beside envoyproxy/ratelimit", () => {
   const page = read("docs/measurements/envoy-ratelimit.md").split("\n");
   const scope = suiteScope();
-  let both: Awaited<ReturnType<typeof startBoth>>;
+  let services: Awaited<ReturnType<typeof startServices>>;
   beforeAll(async () => {
-    both = await startBoth(scope);
+    services = await startServices(scope);
   });
 
   /** Adds the test of a row of the table. */
-  function compare(name: string, run: (send: Send) => Promise<string>): void {
+  function compare(name: string, describeOutcome: (send: Send) => Promise<string>): void {
     test(name, async () => {
-      const results = await inTurn(both.senders, run);
+      const results = await inTurn(services.senders, describeOutcome);
 
       const documented = page.find((line) => line.startsWith(`| ${name} |`));
       assert.equal(`| ${[name, ...results].join(" | ")} |`, documented);
@@ -169,32 +183,27 @@ describe("budgets, beside envoyproxy/ratelimit", () => {
   compare("no limits yet, with `failClosed`", (send) => statuses(send, { tenant: "z" }, 1));
 
   describe("with limits", () => {
-    beforeAll(() => both.setLimits("YEAR", YEAR_SECONDS));
+    beforeAll(() => services.setLimits("YEAR", YEAR_SECONDS));
 
-    for (const [name, run] of Object.entries(CASES)) compare(name, run);
+    for (const [name, describeOutcome] of Object.entries(CASES)) compare(name, describeOutcome);
 
     test("the metrics count each request once, and each denial", async () => {
-      const { senders, own } = both;
-      const totals = async () => {
-        const series = readSeries(await (await fetch(`${own.url("admin")}/metrics`)).text());
-        const sum = (allowed: boolean) =>
-          [...series]
-            .filter(([name]) => name.match(`^rate_limiter_request_total.*allowed="${allowed}"`))
-            .reduce((total, [, value]) => total + value, 0);
-        return { allowed: sum(true), denied: sum(false) };
-      };
-      const before = await totals();
+      const { senders, tidegate } = services;
+      const before = await readTotals(tidegate.url("admin"));
 
-      // Two answers of 600 use up the budget of 1,000.
+      // Two answers of 600 use up the budget of 1,000, so the other 50 requests are denied.
       await statuses(senders[1]!, { tenant: "j" }, ...Array(52).fill(600));
 
-      assert.deepEqual(await totals(), { allowed: before.allowed + 2, denied: before.denied + 50 });
+      assert.deepEqual(await readTotals(tidegate.url("admin")), {
+        allowed: before.allowed + 2,
+        denied: before.denied + 50,
+      });
     });
 
     describe("after a change of the unit", () => {
       beforeAll(async () => {
-        for (const send of both.senders) await send({ calls: "k" });
-        await both.setLimits("MONTH", MONTH_SECONDS);
+        for (const send of services.senders) await send({ calls: "k" });
+        await services.setLimits("MONTH", MONTH_SECONDS);
       });
 
       compare("a used limit gets another unit", (send) => statuses(send, { calls: "k" }, 1));

@@ -1,4 +1,6 @@
-// Tidegate as Envoy Gateway runs it: between a real Envoy and an xDS server of go-control-plane, both with TLS.
+// Tidegate as Envoy Gateway runs it. A real Envoy asks it about each request, and an xDS server pushes the limits to
+// it; both connections have TLS. Tidegate answers each push with "accepted VERSION" or "rejected REASON". The settings
+// and the policy, which allows each user three requests, come from docs/envoy-gateway.md.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -17,13 +19,13 @@ import {
   actionsOf,
   ca,
   cert,
+  containerVariables,
   DOMAIN,
   key,
   ROUTE,
-  resourcesOf,
   startGateway,
   startXdsServer,
-  variablesOf,
+  xdsResourcesOf,
 } from "./gateway-parts.ts";
 
 const PAGE = "docs/envoy-gateway.md";
@@ -34,7 +36,7 @@ const HEADER: string = clientSelectors[0].headers[0].name;
 /** The limits of the page's policy. Their window is a year, so that it does not end during the test. */
 function limitsOf(requests: number, more: object[] = []) {
   const rule = { key: "rule-0-match-0", rateLimit: { unit: "YEAR", requestsPerUnit: requests } };
-  return resourcesOf([rule, ...more]);
+  return xdsResourcesOf([rule, ...more]);
 }
 
 /** Starts an Envoy. Returns a function that sends requests of one user, and returns statuses such as "200,429". */
@@ -52,46 +54,49 @@ async function startShop(context: TestContext, grpcPort: number) {
 test("the command of the image follows Envoy Gateway", async (t) => {
   const [redis, port] = [await startRedis(), await freePort()];
   t.onTestFinished(() => redis.stop());
-  const service = await startRatelimit(t, "", variablesOf(port, redis.port));
+  const service = await startRatelimit(t, "", containerVariables(port, redis.port));
   const send = await startShop(t, service.addresses.grpc.port);
-  const logs = (pattern: RegExp) => eventually(() => assert.match(service.stderr(), pattern));
+  const expectLog = (pattern: RegExp) => eventually(() => assert.match(service.stderr(), pattern));
 
   // Before the xDS server is up, Envoy's failure mode applies.
-  await logs(/No xDS limits are enforced: cannot get limits .*ECONNREFUSED/);
+  await expectLog(/No xDS limits are enforced: cannot get limits .*ECONNREFUSED/);
   assert.doesNotMatch(service.stderr(), /not supported|has no effect/);
   assert.equal(await send("ann", 4), "500,500,500,500");
 
   // The first limits arrive. One wrong rule does not stop the others.
-  const first = await startXdsServer(t, port);
-  const wrong = { key: "rule-1-match-0", rateLimit: { requestsPerUnit: 1 } };
-  assert.equal(await first.send(limitsOf(limit.requests, [wrong])), "accepted 1");
-  await logs(/is skipped: .*rule-1-match-0: rate_limit must have either a unit/);
+  const xds = await startXdsServer(t, port);
+  const ruleWithoutUnit = { key: "rule-1-match-0", rateLimit: { requestsPerUnit: 1 } };
+  assert.equal(await xds.send(limitsOf(limit.requests, [ruleWithoutUnit])), "accepted 1");
+  await expectLog(/is skipped: .*rule-1-match-0: rate_limit must have either a unit/);
   assert.equal(await send("ann", 4), "200,200,200,429");
   assert.equal(await send("bob"), "200");
 
   // The metrics and the status name the rule as the page says.
   const labels = `domain="${DOMAIN}",key1="${ROUTE}_${ROUTE}",key2="rule-0-match-0"`;
   assert.equal((await service.counts())[`over_limit{${labels}}`], 1);
+  // The page quotes the name of the policy, without the hash at its end.
   const name = /`(default-eg-http\S+)`/.exec(read(PAGE))![1]!;
   const status = await (await fetch(`${service.url("admin")}/admin/v1/status`)).text();
   assert.match(status, new RegExp(`"${name}[\\da-f]{8}".*"key":"ann"`));
 
   // The limits outlast an unreadable update, and the end of the xDS server.
-  assert.match(await first.send(null), /^rejected /);
-  await first.stop();
-  await logs(/The last limits from xDS still apply, and may be stale: cannot get limits/);
+  assert.match(await xds.send(null), /^rejected /);
+  await xds.stop();
+  await expectLog(/The last limits from xDS still apply, and may be stale: cannot get limits/);
   assert.equal(await send("ann"), "429");
   assert.equal(await service.health(), 200);
 
-  // The same version as before the restart, with another limit.
-  const second = await startXdsServer(t, port);
-  assert.equal(await second.send(limitsOf(limit.requests + 1)), "accepted 1");
+  // A new xDS server counts from version 1 again, yet its limit applies: Ann gets one more request.
+  const restartedXds = await startXdsServer(t, port);
+  assert.equal(await restartedXds.send(limitsOf(limit.requests + 1)), "accepted 1");
   assert.equal(await send("ann", 2), "200,429");
-  assert.equal(await second.send([]), "accepted 2");
+
+  // An empty update removes all limits.
+  assert.equal(await restartedXds.send([]), "accepted 2");
   assert.equal(await send("ann"), "200");
 
   // Without Redis, requests fail, but the service stays healthy.
-  assert.equal(await second.send(limitsOf(9)), "accepted 3");
+  assert.equal(await restartedXds.send(limitsOf(9)), "accepted 3");
   await redis.stop();
   assert.equal(await send("eve"), "500");
   assert.equal(await service.health(), 200);
@@ -105,10 +110,11 @@ test("the settings of the page work, and need their certificates", async (t) => 
   const port = await freePort();
   const server = await startXdsServer(t, port);
   const { envoy } = parse(settings!);
+  /** Starts a service with these changes to the page's settings. Returns a function that reads its status. */
   const serve = async (xds: object) => {
     const url = `https://127.0.0.1:${port}`;
-    const own = { ...envoy, xds: { ...envoy.xds, url, ca, cert, key, ...xds } };
-    const service = await startTidegate(JSON.stringify({ envoy: own }));
+    const edited = { ...envoy, xds: { ...envoy.xds, url, ca, cert, key, ...xds } };
+    const service = await startTidegate(JSON.stringify({ envoy: edited }));
     t.onTestFinished(service.stop);
     return async () =>
       (await fetch(`http://127.0.0.1:${service.adminPort}/admin/v1/status`)).text();
@@ -122,24 +128,25 @@ test("the settings of the page work, and need their certificates", async (t) => 
     { xds: { ca: undefined }, expected: /cannot get limits .*certificate/ },
     { xds: { serverName: "other.test" }, expected: /cannot get limits .*other\.test/ },
   ]) {
-    const status = await serve(xds);
-    await eventually(async () => assert.match(await status(), expected));
+    const readStatus = await serve(xds);
+    await eventually(async () => assert.match(await readStatus(), expected));
   }
 
-  const status = await serve({ serverName: "node.tidegate.test" });
+  const readStatus = await serve({ serverName: "node.tidegate.test" });
   assert.equal(await server.send(limitsOf(1)), "accepted 1");
-  await eventually(async () => assert.match(await status(), /shop-r0m0/));
+  await eventually(async () => assert.match(await readStatus(), /shop-r0m0/));
 });
 
 test("quotas and metadata of xDS work as those of a file", async (t) => {
   const port = await freePort();
   const server = await startXdsServer(t, port);
-  const { REDIS_URL, ...variables } = variablesOf(port, 0);
+  // Without REDIS_URL, the counts are in memory.
+  const { REDIS_URL, ...variables } = containerVariables(port, 0);
   const service = await startRatelimit(t, "", { ...variables, RESPONSE_DYNAMIC_METADATA: "true" });
   const metadata = { a: { weight: 0.5 }, b: { tags: [0, false, null, "", {}] } };
-  const descriptors = Object.entries(metadata).map(([value, own], index) => {
+  const descriptors = Object.entries(metadata).map(([value, fields], index) => {
     const rateLimit = { unit: "YEAR", requestsPerUnit: index + 1 };
-    return { key: "backend", value, rateLimit, quotaMode: true, metadata: { [value]: own } };
+    return { key: "backend", value, rateLimit, quotaMode: true, metadata: { [value]: fields } };
   });
   assert.equal(await server.send([{ name: "quota", domain: "edge", descriptors }]), "accepted 1");
   const ask = async () => {
@@ -148,7 +155,7 @@ test("quotas and metadata of xDS work as those of a file", async (t) => {
     return { status: response.status, metadata: dynamicMetadata.metadata };
   };
 
-  // Backend a has room for one request, and b for two.
+  // Backend a has room for one request, and b for two. A response has the metadata of those that had room.
   assert.deepEqual(await ask(), { status: 200, metadata });
   assert.deepEqual(await ask(), { status: 200, metadata: { b: metadata.b } });
   assert.deepEqual(await ask(), { status: 429, metadata: undefined });
@@ -163,5 +170,9 @@ test("the page names the default admin port, and a timeout for Envoy above that 
     undefined,
     "the policies follow that of Envoy",
   );
-  assert.ok(0.8 * parseDuration("timeout", rateLimit.timeout) > parseDuration("timeout", "50ms"));
+
+  // Tidegate lets a policy wait for its store for this share of Envoy's timeout.
+  const storeShare = 0.8;
+  const envoyTimeout = parseDuration("timeout", rateLimit.timeout);
+  assert.ok(storeShare * envoyTimeout > parseDuration("timeout", "50ms"));
 });

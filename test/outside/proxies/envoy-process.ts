@@ -1,9 +1,10 @@
-// Starts a real Envoy on free ports of the loopback, in front of a small application.
+// Starts a real Envoy on free ports of the loopback. It has one listener and two clusters: "tidegate", which it reaches
+// by gRPC, and "app", a small application that this file starts too.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
@@ -23,7 +24,7 @@ export interface EnvoyOptions {
 
 export interface EnvoyProcess {
   readonly port: number;
-  /** Both without a slash at the end. */
+  /** Neither URL ends with a slash. */
   readonly url: string;
   readonly adminUrl: string;
   stop(): Promise<void>;
@@ -36,19 +37,15 @@ export const typed = (name: string) => ({
 
 /** Resolves when Envoy accepts requests. */
 export async function startEnvoy(options: EnvoyOptions): Promise<EnvoyProcess> {
-  const app = createServer((request, response) => {
-    const { searchParams } = new URL(request.url!, "http://app");
-    response.writeHead(200, Object.fromEntries(searchParams)).end("ok");
-  });
-  // Otherwise Envoy may send a request on a connection that is being closed.
-  app.keepAliveTimeout = 0;
-  await once(app.listen(0, "127.0.0.1").unref(), "listening");
-
+  const app = await startApplication();
   const adminPort = await freePort();
   const adminUrl = `http://127.0.0.1:${adminPort}`;
-  const resources = resourcesOf(options, options.appPort ?? (app.address() as AddressInfo).port);
+  const resources = staticResourcesOf(
+    options,
+    options.appPort ?? (app.address() as AddressInfo).port,
+  );
   const kill = spawnEnvoy(
-    JSON.stringify({ admin: address(adminPort), static_resources: resources }),
+    JSON.stringify({ admin: loopbackAddress(adminPort), static_resources: resources }),
   );
   await eventually(async () => assert.equal((await fetch(`${adminUrl}/ready`)).status, 200));
 
@@ -60,6 +57,18 @@ export async function startEnvoy(options: EnvoyOptions): Promise<EnvoyProcess> {
     app.close();
   };
   return { port, url: `http://127.0.0.1:${port}`, adminUrl, stop };
+}
+
+/** Starts an application that answers 200, with the query's parameters as headers. */
+async function startApplication(): Promise<Server> {
+  const app = createServer((request, response) => {
+    const { searchParams } = new URL(request.url!, "http://app");
+    response.writeHead(200, Object.fromEntries(searchParams)).end("ok");
+  });
+  // Otherwise Envoy may send a request on a connection that is being closed.
+  app.keepAliveTimeout = 0;
+  await once(app.listen(0, "127.0.0.1").unref(), "listening");
+  return app;
 }
 
 /** Runs Envoy with a whole configuration. Returns a function that kills it. */
@@ -76,7 +85,7 @@ export function spawnEnvoy(yaml: string): () => Promise<void> {
   return kill;
 }
 
-const address = (port: number) => ({
+const loopbackAddress = (port: number) => ({
   address: { socket_address: { address: "127.0.0.1", port_value: port } },
 });
 
@@ -84,14 +93,14 @@ const clusterOf = (name: string, ports: readonly number[]) => ({
   name,
   load_assignment: {
     cluster_name: name,
-    endpoints: [{ lb_endpoints: ports.map((port) => ({ endpoint: address(port) })) }],
+    endpoints: [{ lb_endpoints: ports.map((port) => ({ endpoint: loopbackAddress(port) })) }],
   },
 });
 
-function resourcesOf(options: EnvoyOptions, appPort: number): object {
+function staticResourcesOf(options: EnvoyOptions, appPort: number): object {
   const { filters = [], routes = [{ match: { prefix: "/" }, route: { cluster: "app" } }] } =
     options;
-  const connections = {
+  const connectionManager = {
     ...typed("filters.network.http_connection_manager.v3.HttpConnectionManager"),
     stat_prefix: "edge",
     use_remote_address: true,
@@ -101,7 +110,8 @@ function resourcesOf(options: EnvoyOptions, appPort: number): object {
       { name: "router", typed_config: typed("filters.http.router.v3.Router") },
     ],
   };
-  const tidegate = {
+  // gRPC needs HTTP/2.
+  const tidegateCluster = {
     ...clusterOf("tidegate", options.grpcPorts),
     typed_extension_protocol_options: {
       "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
@@ -114,10 +124,10 @@ function resourcesOf(options: EnvoyOptions, appPort: number): object {
   return {
     listeners: [
       {
-        ...address(0),
-        filter_chains: [{ filters: [{ name: "http", typed_config: connections }] }],
+        ...loopbackAddress(0),
+        filter_chains: [{ filters: [{ name: "http", typed_config: connectionManager }] }],
       },
     ],
-    clusters: [tidegate, clusterOf("app", [appPort])],
+    clusters: [tidegateCluster, clusterOf("app", [appPort])],
   };
 }

@@ -1,4 +1,6 @@
-// The quota service with real Envoys.
+// The quota service with real Envoys. With quotas, an Envoy does not ask about each request. It reports its traffic
+// from time to time, is assigned a share of the limit, and enforces that share by itself. So each change takes effect
+// only after a while, and the tests wait for it.
 
 import assert from "node:assert/strict";
 import { exec } from "node:child_process";
@@ -41,41 +43,43 @@ test("the files and the command of the page limit requests", async (context) => 
   context.onTestFinished(spawnEnvoy(withPorts(envoyYaml!)));
   await eventually(() => fetch(withPorts("http://127.0.0.1:8000")));
 
+  // The command counts the statuses. Both 200 and 429 must occur.
   await eventually(async () => {
     assert.match((await promisify(exec)(withPorts(command!))).stdout, /^ *\d+ 200\n *\d+ 429\n$/);
   });
 });
 
-test("two Envoys on two nodes share a limit, and follow changes after a node dies", async (context) => {
-  const redis = await startRedis();
-  context.onTestFinished(() => redis.stop());
-  // No token returns during the test, so its counts do not depend on time.
-  const configuration = (overrides: string) => `
-    store: ${redis.url}
+/** Returns the settings of a node. Its bucket of 40 refills so slowly that the counts do not depend on time. */
+const configurationOf = (redisUrl: string, overrides = "") => `
+    store: ${redisUrl}
     access: { callers: { envoy: { permissions: [check], tokenHash: "sha256:${hash("sha256", token)}" } } }
     policies:
       api: { limits: [{ algorithm: token-bucket, capacity: 40, refill: 40/d }], overrides: [${overrides}] }
     envoy: { quotas: [{ domain: edge, policy: api, key: tenant }] }`;
-  const nodes = await Promise.all([0, 1].map(() => startTidegate(configuration(""))));
+
+test("two Envoys on two nodes share a limit, and follow changes after a node dies", async (context) => {
+  const redis = await startRedis();
+  context.onTestFinished(() => redis.stop());
+  const nodes = await Promise.all([0, 1].map(() => startTidegate(configurationOf(redis.url))));
   const ports = nodes.map(({ grpcPort }) => grpcPort);
   const options = { token, entries: parse(tenantYaml!) };
   const envoys = await Promise.all(
     [ports, ports.toReversed()].map((order) => startQuotaEnvoy(order, options)),
   );
   context.onTestFinished(async () => {
-    await Promise.all([...envoys, ...nodes].map((one) => one.stop()));
+    await Promise.all([...envoys, ...nodes].map((server) => server.stop()));
   });
-  const [first, survivor] = [envoys[0]!, nodes[1]!];
-  const total = async (name: string) =>
+  const [firstEnvoy, survivor] = [envoys[0]!, nodes[1]!];
+  const sumOverNodes = async (name: string) =>
     (await sumOfMetric(nodes[0]!, name)) + (await sumOfMetric(survivor, name));
 
   for (const envoy of envoys) await countAllowed(envoy, "acme", 1);
   // Wait for the Envoys' first reports.
   const received = 'rate_limiter_quota_messages_total{direction="received"}';
-  await eventually(async () => assert.ok((await total(received)) >= 4), undefined, 250);
+  await eventually(async () => assert.ok((await sumOverNodes(received)) >= 4), undefined, 250);
 
   const counts = await Promise.all(envoys.map((envoy) => countAllowed(envoy, "acme", 50)));
-  // Each share is a half, or a little less. Capacities are rounded up.
+  // Each Envoy gets half of the 40, or a little less. Each share is rounded up, which may add one.
   assert.ok(
     counts.every((count) => count > 0),
     String(counts),
@@ -86,18 +90,18 @@ test("two Envoys on two nodes share a limit, and follow changes after a node die
   await nodes[0]!.stop();
   writeFileSync(
     survivor.file,
-    configuration("{ key: acme, unlimited: true }, { key: thief, blocked: true }"),
+    configurationOf(redis.url, "{ key: acme, unlimited: true }, { key: thief, blocked: true }"),
   );
   await eventually(
-    async () => assert.equal(await countAllowed(first, "acme", 50), 50),
+    async () => assert.equal(await countAllowed(firstEnvoy, "acme", 50), 50),
     undefined,
     500,
   );
 
-  await countAllowed(first, "thief", 1);
-  // A bucket of the policy would allow these few requests.
+  await countAllowed(firstEnvoy, "thief", 1);
+  // At most one request a second for 30 s cannot empty a bucket of 40, so a denial proves the block.
   await eventually(
-    async () => assert.equal(await countAllowed(first, "thief", 1), 0),
+    async () => assert.equal(await countAllowed(firstEnvoy, "thief", 1), 0),
     30_000,
     1_000,
   );

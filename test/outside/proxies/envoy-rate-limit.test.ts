@@ -1,4 +1,7 @@
-// Envoy's rate limit filter with Tidegate as its service.
+// A real Envoy with its rate limit filter, and Tidegate as the filter's service. For each request, Envoy turns the
+// headers x-user and x-team into descriptors, and Tidegate charges the policy of each: a user has 3 units, and a team
+// 5. The path selects a route with another cost or rule. Most tests compare texts such as "200 2, 429 0": the status of
+// each response and the units that remain, or "-" if Envoy names none.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -24,6 +27,7 @@ import {
 import { writeFiles } from "../../../packages/server/test/frontends/envoy/support.ts";
 import { type EnvoyProcess, spawnEnvoy, startEnvoy, typed } from "./envoy-process.ts";
 
+/** Returns the code block of docs/envoy.md that begins with this text. */
 const block = (start: string) =>
   codeBlocks("docs/envoy.md").find(({ code }) => code.startsWith(start))!.code;
 const FILTER = "envoy.filters.http.ratelimit";
@@ -45,7 +49,7 @@ envoy:
 
 const PATH = { request_headers: { header_name: ":path", descriptor_key: "path" } };
 /** A rule whose descriptor has the value of the header x-KEY. */
-const by = (key: string, more: object = {}) => ({
+const byHeader = (key: string, more: object = {}) => ({
   actions: [{ request_headers: { header_name: `x-${key}`, descriptor_key: key } }],
   ...more,
 });
@@ -54,18 +58,19 @@ const route = (prefix: string, more: object = {}) => ({
   route: { cluster: "app", ...more },
 });
 /** A route that charges the user this `hits_addend`. */
-const costing = (prefix: string, cost: object) => ({
+const routeWithCost = (prefix: string, cost: object) => ({
   ...route(prefix),
   typed_per_filter_config: {
     [FILTER]: {
       ...typed("filters.http.ratelimit.v3.RateLimitPerRoute"),
-      rate_limits: [by("user", { hits_addend: cost })],
+      rate_limits: [byHeader("user", { hits_addend: cost })],
     },
   },
 });
 
 /** Starts an Envoy that answers 500 if it gets no decision. */
 function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
+  // Gives each request a limit of 2 in its metadata. Only the route /plan passes it on.
   const plan = {
     ...typed("filters.http.set_metadata.v3.Config"),
     metadata: [
@@ -95,21 +100,22 @@ function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
       { name: FILTER, typed_config: filter },
     ],
     routes: [
+      // The page's route /chat charges the response's header x-tokens afterwards.
       parse(block("match:")),
-      costing("/two", { number: 2 }),
-      costing("/peek", { number: 0 }),
-      costing("/refund", { number: 2, is_negative_hits: true }),
+      routeWithCost("/two", { number: 2 }),
+      routeWithCost("/peek", { number: 0 }),
+      routeWithCost("/refund", { number: 2, is_negative_hits: true }),
       route("/login", { rate_limits: [{ actions: [PATH, { remote_address: {} }] }] }),
-      route("/plan", { rate_limits: [by("user", { limit })] }),
+      route("/plan", { rate_limits: [byHeader("user", { limit })] }),
       {
-        ...route("/payer", { rate_limits: [by("team"), by("user")] }),
+        ...route("/payer", { rate_limits: [byHeader("team"), byHeader("user")] }),
         response_headers_to_add: [
           {
             header: { key: "x-payer", value: `%DYNAMIC_METADATA(${FILTER}:metadata:payer:name)%` },
           },
         ],
       },
-      route("/", { rate_limits: [by("team"), by("user")] }),
+      route("/", { rate_limits: [byHeader("team"), byHeader("user")] }),
     ],
   });
 }
@@ -142,6 +148,7 @@ describe("with a running service", () => {
 
   test("a request that one descriptor denies takes nothing from the other", async () => {
     assert.equal(await send(envoy, "ann", "/ / / / /", "red"), "200 2, 200 1, 200 0, 429 0, 429 0");
+    // Ann's two denials cost the team nothing, so it has 2 of its 5 units left.
     assert.equal(await send(envoy, "bob", "/ / /", "red"), "200 1, 200 0, 429 0");
   });
 
@@ -149,6 +156,7 @@ describe("with a running service", () => {
     const get = async () =>
       (await fetch(envoy.url, { headers: { "x-user": "cat", "x-team": "blue" } })).headers;
 
+    // The user's 3 units refill in 10,800 s, one in 3,600 s. That limit is tighter than the team's.
     const headers = await get();
     assert.equal(headers.get("x-ratelimit-limit"), '3, 5;w=86400;name="daily", 3;w=10800');
     assert.equal(headers.get("x-ratelimit-reset"), "3600");
@@ -186,6 +194,7 @@ describe("with a running service", () => {
   });
 
   test("a cost after the response is charged, also beyond the units left", async () => {
+    // The budget is 300. The second charge of 250 overdraws it.
     for (const expected of ["200 50", "429 0"]) {
       await send(envoy, "eve", "/chat?x-tokens=250");
       await eventually(async () => assert.equal(await send(envoy, "eve", "/chat"), expected));
@@ -212,27 +221,30 @@ test("limits apply again after the service was frozen or killed, and while Redis
   const address = await startFaultProxy({ target: service.grpcPort });
   const envoy = await startProxy(address.port, "1.5s");
   context.onTestFinished(async () => {
-    await Promise.all([envoy, address, service, redis].map((one) => one.stop()));
+    await Promise.all([envoy, address, service, redis].map((server) => server.stop()));
   });
-  const until = (user: string, paths: string, expected: string) =>
+  const untilAnswer = (user: string, paths: string, expected: string) =>
     eventually(async () => assert.equal(await send(envoy, user, paths), expected));
 
-  // One unit is left only if Redis has decided.
-  await until("ann", "/two", "429 1");
+  // /two costs 2 of the 3 units, so a repetition is denied with 1 left. Only Redis can give that answer.
+  await untilAnswer("ann", "/two", "429 1");
 
+  // The service freezes, and thaws.
   process.kill(service.pid, "SIGSTOP");
-  await until("ann", "/two", "500 -");
+  await untilAnswer("ann", "/two", "500 -");
   process.kill(service.pid, "SIGCONT");
-  await until("ann", "/two", "429 1");
+  await untilAnswer("ann", "/two", "429 1");
 
+  // The service is replaced, and finds the count in Redis.
   await service.stop();
   assert.equal(await send(envoy, "ann", "/two"), "500 -");
   service = await startTidegate(yaml);
   address.leadTo(service.grpcPort);
-  await until("ann", "/peek", "200 1");
+  await untilAnswer("ann", "/peek", "200 1");
 
+  // Without Redis, the policy denies.
   await redis.stop();
-  await until("bob", "/peek", "429 0");
+  await untilAnswer("bob", "/peek", "429 0");
 });
 
 test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wrong token", async (context) => {
@@ -244,7 +256,7 @@ test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wro
   const service = await startTidegate(yaml);
   const envoy = await startProxy(service.grpcPort);
   context.onTestFinished(async () => {
-    await Promise.all([envoy, service, redis].map((one) => one.stop()));
+    await Promise.all([envoy, service, redis].map((server) => server.stop()));
   });
   await eventually(async () => assert.equal(await send(envoy, "ann", "/two"), "429 1"));
 
@@ -267,8 +279,8 @@ test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
   const directory = writeFiles({
     "config/edge.yaml": `{ domain: edge, descriptors: [{ key: user, value: a*, rate_limit: ${limit} }] }`,
   });
-  const { code } = codeBlocks("docs/coming-from/envoy-ratelimit.md").find((one) =>
-    one.code.includes("files:"),
+  const { code } = codeBlocks("docs/coming-from/envoy-ratelimit.md").find((candidate) =>
+    candidate.code.includes("files:"),
   )!;
   const local = code.replace("0.0.0.0", "127.0.0.1").replace(/redis:\S+/, "memory");
   const service = await startTidegate(local.replace("ratelimit/config", join(directory, "config")));
@@ -297,14 +309,15 @@ test("the files and the command of the page give a 429, and requests pass withou
   context.onTestFinished(async () => {
     await Promise.all([kill(), service.stop(), app.close()]);
   });
-  const run = async (command: string) =>
+  const shell = async (command: string) =>
     (await promisify(execFile)("bash", ["-c", withPorts(command)])).stdout;
-  await eventually(() => run(": < /dev/tcp/127.0.0.1/8000"));
+  // Waits for the port without a request, which would take a unit.
+  await eventually(() => shell(": < /dev/tcp/127.0.0.1/8000"));
 
-  assert.equal(await run(block("for i")), "200\n200\n200\n429\n");
+  assert.equal(await shell(block("for i")), "200\n200\n200\n429\n");
 
   await service.stop();
-  assert.equal(await run(block("for i")), "200\n".repeat(4));
+  assert.equal(await shell(block("for i")), "200\n".repeat(4));
 
   // Envoy derives a timeout for each try from the backoff. It must not be shorter than that of the filter.
   const timeouts = new Set<unknown>();
@@ -314,7 +327,7 @@ test("the files and the command of the page give a 429, and requests pass withou
   });
   context.onTestFinished(() => void standIn.close());
   await once(standIn.listen(service.grpcPort, "127.0.0.1"), "listening");
-  await run(block("for i"));
+  await shell(block("for i"));
 
   assert.deepEqual([...timeouts], ["60000"]);
 });
@@ -331,18 +344,19 @@ test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redi
   );
   const envoy = await startProxy(addresses.grpc.port);
   context.onTestFinished(envoy.stop);
-  const next = async (name: string) => {
+  const statusAndPayer = async (name: string) => {
     const headers = { "x-user": name, "x-team": name };
     const response = await fetch(`${envoy.url}/payer`, { headers });
     return `${response.status} ${response.headers.get("x-payer")}`;
   };
+  // The team's quota of 1 pays first. Each request also counts against the user's 2.
   assert.deepEqual(
-    [await next("ann"), await next("ann"), await next("ann")],
+    [await statusAndPayer("ann"), await statusAndPayer("ann"), await statusAndPayer("ann")],
     ["200 team", "200 user", "429 null"],
   );
 
   await redis.stop();
-  assert.equal(await next("bob"), "500 null");
+  assert.equal(await statusAndPayer("bob"), "500 null");
 });
 
 test("the page's limit of requests holds beside its budget, also in parallel and without a cost", async (t) => {
@@ -353,6 +367,7 @@ test("the page's limit of requests holds beside its budget, also in parallel and
   });
 
   for (const { user, path } of [
+    // The page allows each user 10 requests.
     { user: "ann", path: "/chat?x-tokens=5" },
     { user: "bob", path: "/chat" },
   ]) {
@@ -368,6 +383,7 @@ test("the page's rule for a path counts all queries together", async (t) => {
     await Promise.all([envoy.stop(), service.stop()]);
   });
 
+  // The page allows 5 logins.
   const answers = await send(envoy, "ann", "/login /login?a /login?b /login/ /login?c /login?d");
 
   assert.equal(answers, "200 4, 200 3, 200 2, 200 1, 200 0, 429 0");

@@ -1,4 +1,5 @@
-// Envoy in front of two services, as a gateway for gRPC that checks their health.
+// Envoy as a gateway for gRPC in front of two services, whose health it checks. When one service shuts down, Envoy must
+// move all calls to the other. The limit is so high that it plays no part.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -20,7 +21,7 @@ beforeAll(async () => {
   // One after the other, so that they do not choose the same port.
   services = [await startTidegate(CONFIGURATION), await startTidegate(CONFIGURATION)];
   envoy = await startEnvoy(envoySettings(services.map(({ grpcPort }) => grpcPort)));
-  await eventually(async () => assert.equal(await healthyServices(), 2));
+  await eventually(async () => assert.equal(await countHealthyServices(), 2));
 });
 afterAll(async () => {
   await envoy.stop();
@@ -29,6 +30,8 @@ afterAll(async () => {
 
 test("no call is lost if a service stops under load", async () => {
   const client = createGrpcClient(envoy.port);
+
+  // Fifty callers send one call after another until the end of the test.
   let answers = 0;
   let isDone = false;
   const errors: unknown[] = [];
@@ -40,15 +43,16 @@ test("no call is lost if a service stops under load", async () => {
       answers += 1;
     }
   });
-  const moreAnswers = () => {
+
+  const awaitThousandAnswers = () => {
     const enough = answers + 1_000;
     return eventually(() => assert.ok(answers >= enough));
   };
 
-  await moreAnswers();
+  await awaitThousandAnswers();
   await services[0]!.drain();
-  await moreAnswers();
-  await eventually(async () => assert.equal(await healthyServices(), 1));
+  await awaitThousandAnswers();
+  await eventually(async () => assert.equal(await countHealthyServices(), 1));
 
   isDone = true;
   await Promise.all(callers);
@@ -57,7 +61,7 @@ test("no call is lost if a service stops under load", async () => {
   assert.deepEqual(errors.map(String), []);
 });
 
-async function healthyServices(): Promise<number> {
+async function countHealthyServices(): Promise<number> {
   const response = await fetch(`${envoy.adminUrl}/clusters`);
   return (await response.text()).match(/tidegate::.*health_flags::healthy/g)?.length ?? 0;
 }

@@ -1,5 +1,7 @@
-// Follows docs/forward-auth.md with the real proxies. Files and commands come from the page; only ports and timeouts
-// change.
+// Follows docs/forward-auth.md with the real proxies. With forward auth, a proxy asks an endpoint of Tidegate about
+// each request, and passes it on to the application only if it is allowed. The files and commands come from the page,
+// and a test edits their text where it needs another setting. The page's policy `visitors` allows an address three
+// requests, and one more each hour.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -31,15 +33,16 @@ const PROXIES = [
   { name: "Traefik", ifDown: 500 },
 ];
 
+/** Returns the code blocks in a section of the page. */
 function blocksOf(heading: string): string[] {
-  const section = PAGE.split(/^## /m).find((one) => one.startsWith(`${heading}\n`))!;
+  const section = PAGE.split(/^## /m).find((part) => part.startsWith(`${heading}\n`))!;
   return parseCodeBlocks(section).map(({ code }) => code);
 }
 
 const [YAML, FOUR_REQUESTS] = blocksOf("Start the service") as [string, string];
 
 /** On a busy machine, the endpoint may take longer than a second. */
-const patiently = (file: string) => file.replaceAll(" 1s", " 60s");
+const withLongTimeouts = (file: string) => file.replaceAll(" 1s", " 60s");
 
 async function listen(
   context: TestContext,
@@ -55,7 +58,7 @@ async function startProxy(
   context: TestContext,
   name: string,
   tidegatePort: number,
-  edit = patiently,
+  edit = withLongTimeouts,
 ): Promise<string> {
   const application = createServer({ maxHeaderSize: 65_536 }, async (request, response) => {
     response.setHeader("Access-Control-Allow-Origin", "*");
@@ -116,6 +119,22 @@ async function startTidegate(context: TestContext, yaml: string) {
   return { service, http, reload, port: service.addresses.http.port };
 }
 
+/**
+ * Starts Tidegate and a proxy, with all units of `visitors` unused. The requests that find the proxy ready would
+ * take some, so the policy has another name until then.
+ */
+async function startUnused(
+  context: TestContext,
+  name: string,
+  yaml: string,
+  edit = withLongTimeouts,
+) {
+  const tidegate = await startTidegate(context, yaml.replaceAll("visitors", "start"));
+  const url = await startProxy(context, name, tidegate.port, edit);
+  await tidegate.reload(yaml);
+  return { tidegate, url };
+}
+
 /** Adds the settings of a site with large cookies and uploads. In nginx, it also has files and internal redirects. */
 function withSite(file: string): string {
   const locations = `
@@ -130,7 +149,7 @@ function withSite(file: string): string {
       proxy_http_version 1.1;
       proxy_set_header Upgrade $http_upgrade;
       proxy_set_header Connection $http_connection;`;
-  return patiently(file)
+  return withLongTimeouts(file)
     .replace("location / {", locations)
     .replace("global\n", "global\n  tune.bufsize 65536\n");
 }
@@ -199,12 +218,13 @@ async function visit(url: string, { name, status = 200, options, body }: Visit) 
 }
 
 test("nginx without @tidegate passes on the status that the endpoint has chosen", async (context) => {
+  // A cost of 4 never fits the limit of 3, so each request that reaches Tidegate is denied.
   const tidegate = await startTidegate(
     context,
     YAML.replace("key: ip", "key: ip, cost: 4, deniedStatus: 403"),
   );
   const url = await startProxy(context, "nginx", tidegate.port, (file) =>
-    patiently(file).replace("error_page 500 = @tidegate;", ""),
+    withLongTimeouts(file).replace("error_page 500 = @tidegate;", ""),
   );
 
   assert.equal((await fetch(url)).status, 403);
@@ -216,14 +236,14 @@ async function statusesOf(url: string, paths: string): Promise<string> {
   return statuses.join(" ");
 }
 
-const PASS = "proxy_pass http://127.0.0.1:3000;";
+const PASS_TO_APP = "proxy_pass http://127.0.0.1:3000;";
 
 test("nginx limits a location with its own auth_request only in a second server", async (context) => {
   const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: ip, cost: 4"));
   const inner = `127.0.0.1:${await freePort()}`;
-  const login = `location /own { auth_request /login; ${PASS} } location /login { return 200; }`;
+  const login = `location /own { auth_request /login; ${PASS_TO_APP} } location /login { return 200; }`;
   const url = await startProxy(context, "nginx", tidegate.port, (file) =>
-    patiently(file)
+    withLongTimeouts(file)
       .replace("location / {", `${login} location /own/moved { proxy_pass http://${inner}; } $&`)
       .replace("server {", `server { listen ${inner}; ${login} } $&`),
   );
@@ -236,7 +256,11 @@ test("nginx limits a location with its own auth_request only in a second server"
 test("nginx counts by route with the lines of the page", async (context) => {
   const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: [ip, path]"));
   const url = await startProxy(context, "nginx", tidegate.port, (file) => {
-    let edited = patiently(file).replace("location / {", `location /orders/ { ${PASS} } $&`);
+    let edited = withLongTimeouts(file).replace(
+      "location / {",
+      `location /orders/ { ${PASS_TO_APP} } $&`,
+    );
+    // Each row of the page's table names a place in nginx.conf, and a line to add there.
     for (const [, place, line] of PAGE.matchAll(/^\| `(.+)` \| `(.*\$route.*)` \|$/gm)) {
       edited = edited.replace(`${place} {`, `$& ${line}`);
     }
@@ -264,41 +288,67 @@ test("Traefik behind a load balancer sends the address of the client", async (co
   assert.match(text, /"remaining":2/);
 });
 
+/** The limit is used up. Checks the denial that a program gets, and the one for a browser. */
+async function assertDenials(url: string, name: string) {
+  const denied = await fetch(url, {
+    method: "POST",
+    body: "text",
+    headers: { "X-Forwarded-For": "192.0.2.1" },
+  });
+  assert.equal(denied.status, 429, "a client cannot choose its address");
+  assert.equal(denied.headers.get("cache-control"), "no-store");
+  // The next unit comes within an hour, 3,600 s.
+  assert.match(denied.headers.get("retry-after")!, /^3\d{3}$/);
+  assert.match(denied.headers.get("ratelimit")!, /^"visitors";r=0;t=\d+$/);
+  assert.match(await denied.text(), name === "nginx" ? /Too Many Requests/ : /quota-exceeded/);
+
+  const page = await fetch(url, { headers: { Accept: "text/html,*/*;q=0.8" } });
+  assert.equal(page.status, 429);
+  assert.match(page.headers.get("content-type")!, /^text\/html/);
+  if (name !== "nginx") assert.match(await page.text(), /Try again in \d+ minutes.*tgd_/);
+}
+
+async function assertPlanCannotBeForged(url: string, reload: (yaml: string) => Promise<unknown>) {
+  const planOf = (limit: number) =>
+    `[{ algorithm: fixed-window, name: visitors, limit: ${limit}, window: 1d }]`;
+  const plans = `  visitors:\n    plans: { free: ${planOf(2)}, pro: ${planOf(9)} }\n`;
+  await reload(
+    YAML.replace("  visitors:\n", plans).replace("key: ip", "key: ip, cost: 3, planHeader: X-Plan"),
+  );
+  const forged = await fetch(url, { headers: { "X-Plan": "pro" } });
+  assert.match(forged.headers.get("ratelimit-policy")!, /q=2;/, "a client cannot choose its plan");
+}
+
 for (const { name, ifDown, ifFrozen } of PROXIES) {
   test(`${name} serves a realistic site, and counts each request once`, async (context) => {
     const yaml = YAML.replace("capacity: 3", "capacity: 100");
-    const tidegate = await startTidegate(context, yaml.replaceAll("visitors", "start"));
-    const url = await startProxy(context, name, tidegate.port, withSite);
-    await tidegate.reload(yaml);
+    const { tidegate, url } = await startUnused(context, name, yaml, withSite);
 
     const visits = name === "nginx" ? [...VISITS, ...NGINX_VISITS] : VISITS;
-    for (const [index, one] of visits.entries()) {
-      const { ratelimit } = await visit(url, one);
+    for (const [index, sample] of visits.entries()) {
+      const { ratelimit } = await visit(url, sample);
       const { text } = await tidegate.http("GET", "/v1/status?policy=visitors&key=127.0.0.1");
-      assert.equal(JSON.parse(text).remaining, 99 - index, one.name);
+      assert.equal(JSON.parse(text).remaining, 99 - index, sample.name);
       if (name !== "Traefik") {
         assert.match(
           String(ratelimit),
           new RegExp(`^"visitors";r=${99 - index};t=\\d+$`),
-          one.name,
+          sample.name,
         );
       }
     }
 
     await tidegate.reload(yaml.replace("key: ip", "key: ip, cost: 101"));
-    const never = await visit(url, { name: "a cost above the limit", status: 429 });
-    assert.equal(never["retry-after"], undefined);
-    assert.equal(never["x-should-retry"], "false");
+    const tooCostly = await visit(url, { name: "a cost above the limit", status: 429 });
+    assert.equal(tooCostly["retry-after"], undefined);
+    assert.equal(tooCostly["x-should-retry"], "false");
 
     await tidegate.service.drain();
-    if (ifDown === 200) for (const one of visits) await visit(url, one);
+    if (ifDown === 200) for (const sample of visits) await visit(url, sample);
   });
 
   test(`${name} allows three requests, denies the fourth, and answers ${ifDown} without Tidegate`, async (context) => {
-    // The request that finds the proxy ready counts under another policy.
-    const tidegate = await startTidegate(context, YAML.replaceAll("visitors", "start"));
-    const url = await startProxy(context, name, tidegate.port);
-    await tidegate.reload(YAML);
+    const { tidegate, url } = await startUnused(context, name, YAML);
 
     const { stdout } = await promisify(execFile)("sh", [
       "-c",
@@ -306,37 +356,8 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     ]);
     assert.equal(stdout, "200\n200\n200\n429\n");
 
-    const denied = await fetch(url, {
-      method: "POST",
-      body: "text",
-      headers: { "X-Forwarded-For": "192.0.2.1" },
-    });
-    assert.equal(denied.status, 429, "a client cannot choose its address");
-    assert.equal(denied.headers.get("cache-control"), "no-store");
-    assert.match(denied.headers.get("retry-after")!, /^3\d{3}$/);
-    assert.match(denied.headers.get("ratelimit")!, /^"visitors";r=0;t=\d+$/);
-    assert.match(await denied.text(), name === "nginx" ? /Too Many Requests/ : /quota-exceeded/);
-
-    const page = await fetch(url, { headers: { Accept: "text/html,*/*;q=0.8" } });
-    assert.equal(page.status, 429);
-    assert.match(page.headers.get("content-type")!, /^text\/html/);
-    if (name !== "nginx") assert.match(await page.text(), /Try again in \d+ minutes.*tgd_/);
-
-    const planOf = (limit: number) =>
-      `[{ algorithm: fixed-window, name: visitors, limit: ${limit}, window: 1d }]`;
-    const plans = `  visitors:\n    plans: { free: ${planOf(2)}, pro: ${planOf(9)} }\n`;
-    await tidegate.reload(
-      YAML.replace("  visitors:\n", plans).replace(
-        "key: ip",
-        "key: ip, cost: 3, planHeader: X-Plan",
-      ),
-    );
-    const forged = await fetch(url, { headers: { "X-Plan": "pro" } });
-    assert.match(
-      forged.headers.get("ratelimit-policy")!,
-      /q=2;/,
-      "a client cannot choose its plan",
-    );
+    await assertDenials(url, name);
+    await assertPlanCannotBeForged(url, tidegate.reload);
 
     await tidegate.reload(YAML.replace("web:", "other:"));
     assert.equal(
@@ -346,16 +367,16 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     );
 
     await tidegate.service.drain();
-    const alone = await fetch(url, { method: "POST", body: "text" });
-    assert.equal(alone.status, ifDown);
-    if (alone.ok) assert.match(await alone.text(), /"body":"text"/);
+    const unchecked = await fetch(url, { method: "POST", body: "text" });
+    assert.equal(unchecked.status, ifDown);
+    if (unchecked.ok) assert.match(await unchecked.text(), /"body":"text"/);
   });
 
   test(`${name} counts preflights apart, and a script of another origin reads the denial`, async (context) => {
     const page = await openEmptyPage(context);
     const tidegate = await startTidegate(context, YAML.replaceAll("visitors", "start"));
     const url = await startProxy(context, name, tidegate.port, (file) =>
-      patiently(file)
+      withLongTimeouts(file)
         .replace("[set-plan,", "[cors, set-plan,")
         .replace("https://app.example.com", new URL(page.url()).origin),
     );
@@ -380,7 +401,8 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
       YAML.replace("ip", "[ip, header:X-Api-Key, method, path]") + access,
     );
     const url = await startProxy(context, name, tidegate.port, (file) =>
-      patiently(file).replace(/(#|--) (?=.*YOUR_TOKEN)/, ""),
+      // Uncomments the line with the token.
+      withLongTimeouts(file).replace(/(#|--) (?=.*YOUR_TOKEN)/, ""),
     );
     const headers = {
       "X-Api-Key": "ann",

@@ -1,5 +1,5 @@
-// The parts that Envoy Gateway puts around a rate limit service: an xDS server of go-control-plane, the variables of
-// the container, and a real Envoy. Both connections have TLS.
+// The parts that Envoy Gateway puts around a rate limit service: an xDS server that pushes the limits to it, the
+// environment variables of its container, and a real Envoy that asks it about requests. Both connections have TLS.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -15,9 +15,11 @@ export const [ca, cert, key] = ["ca", "certificate", "key"].map((name) =>
   resolve(`test/fixtures/tls/nodes/${name}.pem`),
 ) as [string, string, string];
 
+/** The names that Envoy Gateway gives to a listener and to a route. */
 export const DOMAIN = "default/eg/http";
 export const ROUTE = "httproute/default/shop/rule/0/match/0/*";
 
+/** Builds and starts xds-server/main.go, which reads snapshots of the limits and prints the answers of clients. */
 export async function startXdsServer(scope: Scope, port: number) {
   const program = join(temporaryFolder("xds"), "xds-server");
   execFileSync("go", ["build", "-o", program], { cwd: "test/outside/proxies/xds-server" });
@@ -28,22 +30,21 @@ export async function startXdsServer(scope: Scope, port: number) {
   });
 
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-  const next = async () => (await lines.next()).value ?? "the server has ended";
-  assert.equal(await next(), "listening");
+  const nextLine = async () => (await lines.next()).value ?? "the server has ended";
+  assert.equal(await nextLine(), "listening");
 
   return {
-    next,
-    /** Resolves to the answer of the first client. */
+    /** Pushes limits, or an unreadable resource for null. Resolves to the first answer, such as "accepted 1". */
     send(snapshot: object[] | null) {
       child.stdin.write(`${JSON.stringify(snapshot)}\n`);
-      return next();
+      return nextLine();
     },
     stop: () => child.kill("SIGKILL") && once(child, "exit"),
   };
 }
 
 /** The variables of the container that Envoy Gateway v1.10 creates, but for addresses and paths. */
-export const variablesOf = (xdsPort: number, redisPort: number) => ({
+export const containerVariables = (xdsPort: number, redisPort: number) => ({
   RUNTIME_IGNOREDOTFILES: "true",
   RUNTIME_WATCH_ROOT: "false",
   LOG_LEVEL: "info",
@@ -66,7 +67,7 @@ export const variablesOf = (xdsPort: number, redisPort: number) => ({
 });
 
 /** Returns the resources of xDS with these rules for the route. */
-export function resourcesOf(rules: object[]) {
+export function xdsResourcesOf(rules: object[]) {
   const descriptors = [{ key: ROUTE, value: ROUTE, descriptors: rules }];
   return [{ name: DOMAIN, domain: DOMAIN, descriptors }];
 }
@@ -85,13 +86,14 @@ const SET_LIMIT = `function envoy_on_request(handle)
   end
 end`;
 
+/** Makes a rule use the limit that SET_LIMIT has stored. */
 export const FROM_METADATA = {
   dynamic_metadata: { metadata_key: { key: "plan", path: [{ key: "limit" }] } },
 };
 
 /** Starts an Envoy that answers 500 after an error of the service, as with `failClosed`. */
 export async function startGateway(scope: Scope, grpcPort: number, rateLimits: object[]) {
-  const name = "envoy.filters.http.ratelimit";
+  const filterName = "envoy.filters.http.ratelimit";
   const filter = {
     ...typed("filters.http.ratelimit.v3.RateLimit"),
     domain: DOMAIN,
@@ -113,19 +115,22 @@ export async function startGateway(scope: Scope, grpcPort: number, rateLimits: o
       alpn_protocols: ["h2"],
     },
   };
-  const own = { ...typed("filters.http.ratelimit.v3.RateLimitPerRoute"), rate_limits: rateLimits };
+  const perRoute = {
+    ...typed("filters.http.ratelimit.v3.RateLimitPerRoute"),
+    rate_limits: rateLimits,
+  };
   const envoy = await startEnvoy({
     grpcPorts: [grpcPort],
     cluster: { transport_socket: { name: "envoy.transport_sockets.tls", typed_config: tls } },
     filters: [
       { name: "lua", typed_config: lua },
-      { name, typed_config: filter },
+      { name: filterName, typed_config: filter },
     ],
     routes: [
       {
         match: { prefix: "/" },
         route: { cluster: "app" },
-        typed_per_filter_config: { [name]: own },
+        typed_per_filter_config: { [filterName]: perRoute },
       },
     ],
   });

@@ -1,5 +1,8 @@
-// The clients of docs/redis-clients.md, with the code of that page: Bun's, Valkey GLIDE and @upstash/redis. The project
-// has no ioredis.
+// Tests the Redis clients of docs/redis-clients.md with the code of that page: Bun's, Valkey GLIDE and @upstash/redis.
+// They are installed in a temporary project without ioredis. Most tests run a limiter in another process,
+// programs/calls.mjs, and call its methods over HTTP; a fault proxy stands between it and Redis. Its policies allow 10
+// units a day, but `jobs` two permits. Its timers last 30 times as long, for a busy machine, until a test sets
+// `stretchTimers` to 1.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -28,13 +31,14 @@ const LIBRARIES = ["@upstash/redis@1.41.1", "@valkey/valkey-glide@2.5.3", "@type
 const [UPSTASH, BUN_STORE, GLIDE_STORE] = codeBlocks("docs/redis-clients.md").map(
   ({ code }) => code,
 ) as [string, string, string];
+/** The page shows a whole Worker for Upstash. This is only its store. */
 const UPSTASH_STORE = `import { Redis } from "@upstash/redis";
   import { redisStore } from "tidegate/redis";
   export const store = ${/redisStore\(.*\)/.exec(UPSTASH)![0]};`;
 const CALLS = readFileSync(new URL("programs/calls.mjs", import.meta.url), "utf8");
 
-const load = createRequire(join(project, "package.json"));
-const save = (name: string, code: string) => writeFileSync(join(project, name), code);
+const requireInProject = createRequire(join(project, "package.json"));
+const saveInProject = (name: string, code: string) => writeFileSync(join(project, name), code);
 
 beforeAll(() => install([BUN, ...WORKERD], LIBRARIES));
 afterAll(extendTimeouts());
@@ -43,6 +47,7 @@ interface Setup {
   readonly runtime: "node" | "bun" | "workerd";
   /** Code that imports `redisStore`, and creates `store`. */
   readonly store: string;
+  /** What the client connects to, if not to one Redis: a Cluster, or a front with the REST protocol of Upstash. */
   readonly behind?: "cluster" | "rest";
 }
 
@@ -60,7 +65,7 @@ const SETUPS: Record<string, Setup> = {
 };
 
 /** Starts Redis, with a fault proxy in front of each server. */
-async function startServers(scope: Scope, behind: Setup["behind"]) {
+async function startServers(scope: Scope, behind?: Setup["behind"]) {
   const servers = behind === "cluster" ? (await startRedisCluster()).nodes : [await startRedis()];
   const proxyOf = async (server: RedisServer) => {
     const front = behind === "rest" ? await startRestFront(server) : undefined;
@@ -88,16 +93,18 @@ async function startServers(scope: Scope, behind: Setup["behind"]) {
   env.UPSTASH_REDIS_REST_TOKEN = TOKEN;
   return {
     port,
-    turn: (kind: string) => Promise.all(proxies.map((proxy) => proxy.turn({ kind } as Weather))),
-    onAll: (command: string, ...args: string[]) =>
+    /** "pass" forwards, "cut" loses a reply, "mute" never answers, and "refuse" does not listen. */
+    setNetwork: (kind: string) =>
+      Promise.all(proxies.map((proxy) => proxy.turn({ kind } as Weather))),
+    onEveryServer: (command: string, ...args: string[]) =>
       Promise.all(servers.map(({ client }) => client.call(command, args))),
   };
 }
 
 /** Starts programs/calls.mjs. Each `call` is a request of its own. */
-async function start(scope: Scope, { runtime, store, behind }: Setup) {
+async function startLimiter(scope: Scope, { runtime, store, behind }: Setup) {
   const servers = await startServers(scope, behind);
-  save("server.mjs", store.replace("6379", `${servers.port}`) + CALLS);
+  saveInProject("server.mjs", store.replace("6379", `${servers.port}`) + CALLS);
   const get = await {
     node: () => serve(scope, process.execPath, (port) => ["server.mjs", `${port}`]),
     bun: () => serve(scope, bin("bun"), (port) => ["run", `--port=${port}`, "server.mjs"]),
@@ -111,21 +118,22 @@ async function start(scope: Scope, { runtime, store, behind }: Setup) {
     return result;
   };
   const check = (key: string, policy = "bucket") => call("check", { policy, key });
-  const healed = () =>
+  /** Waits until Redis decides again. Several keys, so as to reach several nodes of a Cluster. */
+  const untilHealed = () =>
     eventually(async () => {
       for (const key of "abcdef") {
         assert.equal((await call("peek", { policy: "bucket", key })).source, "store");
       }
     });
-  const warned = (pattern: RegExp) =>
+  const untilWarned = (pattern: RegExp) =>
     eventually(async () => assert.match((await call<string[]>("warnings")).join(), pattern));
-  return { ...servers, call, check, healed, warned };
+  return { ...servers, call, check, untilHealed, untilWarned };
 }
 
-type Running = Awaited<ReturnType<typeof start>>;
+type RemoteLimiter = Awaited<ReturnType<typeof startLimiter>>;
 
 /** Sends 30 concurrent requests for each of four keys. Each key has a limit of 10. */
-async function assertExact({ check }: Running, policy: string): Promise<void> {
+async function assertExact({ check }: RemoteLimiter, policy: string): Promise<void> {
   const keys = Array.from({ length: 120 }, (_, index) => `${120 + (index % 4)}`);
   const decisions = await Promise.all(keys.map((key) => check(key, policy)));
 
@@ -134,24 +142,25 @@ async function assertExact({ check }: Running, policy: string): Promise<void> {
 }
 
 /** Starts a set-up before the tests of the suite. Returns a function that returns it. */
-function startForSuite(setup: Setup): () => Running {
+function startForSuite(setup: Setup): () => RemoteLimiter {
   const scope = suiteScope();
-  let running: Running;
+  let remote: RemoteLimiter;
   beforeAll(async () => {
-    running = await start(scope, setup);
+    remote = await startLimiter(scope, setup);
   });
-  return () => running;
+  return () => remote;
 }
 
-function testCalls(running: () => Running, { behind }: Setup): void {
+/** Adds the tests of ordinary calls. */
+function testCalls(remote: () => RemoteLimiter, { behind }: Setup): void {
   test("is exact under concurrent requests, from the first one", async () => {
-    await assertExact(running(), "bucket");
-    await assertExact(running(), "log");
-    await assertExact(running(), "local");
+    await assertExact(remote(), "bucket");
+    await assertExact(remote(), "log");
+    await assertExact(remote(), "local");
   });
 
   test(behind === "rest" ? "rejects hybrid" : "gives credit, and pays for it", async () => {
-    const { call } = running();
+    const { call } = remote();
     if (behind === "rest") return assert.rejects(call("addHybrid"), /needs nodes that last/);
 
     // A node gives no credit in its first seconds.
@@ -164,6 +173,7 @@ function testCalls(running: () => Running, { behind }: Setup): void {
       await call("check", { ...request, cost: 5 });
       assert.equal((await call("check", request)).source, "credit");
     });
+    // Once the unit on credit is paid, Redis has 10 - 5 - 1.
     await eventually(async () => assert.equal((await call("peek", request)).remaining, 4));
 
     await call("deletePolicy", "hybrid");
@@ -171,7 +181,7 @@ function testCalls(running: () => Running, { behind }: Setup): void {
   });
 
   test("settles a reservation of several keys in a later request", async () => {
-    const { call, check } = running();
+    const { call, check } = remote();
     const jobs = { policy: "jobs", key: "held", cost: 2 };
 
     const reservation = await call("reserve", [{ policy: "log", key: "held", cost: 9 }, jobs]);
@@ -183,87 +193,92 @@ function testCalls(running: () => Running, { behind }: Setup): void {
   });
 
   test("sends a lost script again", async () => {
-    const { call, check, onAll } = running();
-    await onAll("SCRIPT", "FLUSH");
+    const { call, check, onEveryServer } = remote();
+    await onEveryServer("SCRIPT", "FLUSH");
     // As on a busy machine: longer than a timeout that is not stretched.
-    await onAll("CLIENT", "PAUSE", "1200");
+    await onEveryServer("CLIENT", "PAUSE", "1200");
 
     assert.partialDeepStrictEqual(await check("flushed"), { source: "store", remaining: 9 });
     assert.deepEqual(await call("warnings"), []);
   });
 }
 
-function testFaults(running: () => Running): void {
+/** Adds the tests of faults, which need timeouts of their real length. */
+function testFaults(remote: () => RemoteLimiter): void {
   beforeAll(async () => {
-    await running().call("stretchTimers", 1);
+    await remote().call("stretchTimers", 1);
   });
 
   test("reports an error of Redis with its remedy, and without the key", async (t) => {
-    const { call, onAll, healed, warned } = running();
-    await onAll("ACL", "SETUSER", "default", "-evalsha");
-    t.onTestFinished(() => onAll("ACL", "SETUSER", "default", "+evalsha").then(healed));
+    const { call, onEveryServer, untilHealed, untilWarned } = remote();
+    await onEveryServer("ACL", "SETUSER", "default", "-evalsha");
+    t.onTestFinished(() =>
+      onEveryServer("ACL", "SETUSER", "default", "+evalsha").then(untilHealed),
+    );
 
     await assert.rejects(
       call("reset", { policy: "bucket", key: "secret" }),
       ({ message }) => /lacks a permission/.test(message) && !message.includes("secret"),
     );
-    await warned(/lacks a permission/);
+    await untilWarned(/lacks a permission/);
   });
 
   test("trap 4: does not repeat a check whose reply was lost", async () => {
-    const { call, check, turn, healed } = running();
+    const { call, check, setNetwork, untilHealed } = remote();
     await check("lost");
 
-    await turn("cut");
+    await setNetwork("cut");
     assert.equal((await check("lost")).source, "fail-open");
 
-    await turn("pass");
-    await healed();
+    await setNetwork("pass");
+    await untilHealed();
     const { remaining } = await call("peek", { policy: "bucket", key: "lost" });
     assert.ok(remaining >= 8, `${remaining} of 10 units are left after two checks`);
   });
 
   for (const fault of ["mute", "refuse"]) {
     test(`falls back during an outage (${fault}), and returns to Redis`, async () => {
-      const { check, turn, healed } = running();
+      const { check, setNetwork, untilHealed } = remote();
 
-      await turn(fault);
+      await setNetwork(fault);
       const decisions = await Promise.all([..."abcdefgh"].map((key) => check(`${fault} ${key}`)));
-      for (let times = 0; times < (fault === "mute" ? 1 : 6); times += 1) {
+      // A check on a mute network waits for its whole timeout, so one must do.
+      const laterChecks = fault === "mute" ? 1 : 6;
+      for (let times = 0; times < laterChecks; times += 1) {
         decisions.push(await check(fault));
       }
       for (const { source } of decisions) assert.equal(source, "fail-open");
 
       // Also ends the connections that were opened meanwhile.
-      await turn("refuse");
-      await turn("pass");
-      await healed();
+      await setNetwork("refuse");
+      await setNetwork("pass");
+      await untilHealed();
     });
   }
 }
 
 for (const [name, setup] of Object.entries(SETUPS)) {
   describe(name, () => {
-    const running = startForSuite(setup);
-    testCalls(running, setup);
-    describe("with faults", () => testFaults(running));
+    const remote = startForSuite(setup);
+    testCalls(remote, setup);
+    describe("with faults", () => testFaults(remote));
   });
 }
 
 test("workerd: calls that end with their request do not block later ones", async (t) => {
-  const running = await start(t, SETUPS["@upstash/redis in workerd"]!);
-  await running.turn("mute");
-  // More than may be in flight in a process.
-  for (let times = 0; times < 11; times += 1) await running.call("abandon", 10_000);
-  await running.turn("refuse");
-  await running.turn("pass");
+  const remote = await startLimiter(t, SETUPS["@upstash/redis in workerd"]!);
+  await remote.setNetwork("mute");
+  // These 110,000 calls are more than may be in flight in a process.
+  for (let times = 0; times < 11; times += 1) await remote.call("abandon", 10_000);
+  await remote.setNetwork("refuse");
+  await remote.setNetwork("pass");
 
   // The failures may have opened the circuit.
-  await eventually(() => running.call("ping"));
-  await assertExact(running, "log");
+  await eventually(() => remote.call("ping"));
+  await assertExact(remote, "log");
 
   await assert.rejects(
-    running.call("redisStore", { url: "redis://127.0.0.1" }),
+    remote.call("redisStore", { url: "redis://127.0.0.1" }),
     /url needs a socket.*pass an @upstash\/redis client/,
   );
 });
@@ -279,7 +294,7 @@ describe("workerd: send works over many requests", () => {
 
 test("workerd runs the documented Worker", async (t) => {
   await startServers(t, "rest");
-  save("documented.ts", UPSTASH);
+  saveInProject("documented.ts", UPSTASH);
   const get = await serveWorker(t, "documented.ts");
 
   await eventually(async () => assert.equal((await get("/", "192.0.2.2")).status, 429));
@@ -287,16 +302,19 @@ test("workerd runs the documented Worker", async (t) => {
 });
 
 test("Bun's client on a Cluster fails, and the warning names the remedy", async (t) => {
-  const { call, check, warned } = await start(t, { ...SETUPS["Bun's client"]!, behind: "cluster" });
+  const { call, check, untilWarned } = await startLimiter(t, {
+    ...SETUPS["Bun's client"]!,
+    behind: "cluster",
+  });
   await call("stretchTimers", 1);
 
   await Promise.all([..."abcdefgh"].map((key) => check(key)));
-  await warned(/it is a Redis Cluster node/);
+  await untilWarned(/it is a Redis Cluster node/);
 });
 
 test("the code of the page has the right types", async () => {
   const files = [UPSTASH, BUN_STORE, GLIDE_STORE].map((code, index) => {
-    save(`page-${index}.ts`, code);
+    saveInProject(`page-${index}.ts`, code);
     return `page-${index}.ts`;
   });
   const options = "--noEmit --strict --skipLibCheck --module nodenext --types bun".split(" ");
@@ -304,19 +322,20 @@ test("the code of the page has the right types", async () => {
 });
 
 test("@upstash/redis keeps its settings, and no string becomes a number", async (t) => {
-  const { port, onAll } = await startServers(t, "rest");
-  const { Redis } = load("@upstash/redis");
+  const { port, onEveryServer } = await startServers(t, "rest");
+  const { Redis } = requireInProject("@upstash/redis");
   for (const responseEncoding of [false, "base64"]) {
     const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN, responseEncoding });
+    // The policy, the key and the id all look like numbers, which this client would parse.
     const policies = patient({ 123: { limits: [tokenBucket({ capacity: 2, refill: "1/d" })] } });
     const limiter = createLimiter({ store: redisStore({ client }), policies });
     t.onTestFinished(() => limiter.close());
     const request = { policy: "123", key: "123" };
-    await onAll("FLUSHALL");
+    await onEveryServer("FLUSHALL");
 
-    const first = await limiter.check(request, { id: "123" });
+    const original = await limiter.check(request, { id: "123" });
     assert.partialDeepStrictEqual(await limiter.check(request, { id: "123" }), {
-      source: first.source,
+      source: original.source,
       remaining: 1,
     });
 
@@ -329,28 +348,31 @@ test("@upstash/redis keeps its settings, and no string becomes a number", async 
   }
 });
 
-test("the timeout of GLIDE, and that of a request to Upstash, are reported as the reason", async (t) => {
-  const glideServers = await startServers(t, undefined);
+async function assertGlideTimesOut(t: Scope): Promise<void> {
+  const glideServers = await startServers(t);
   const addresses = [{ host: "127.0.0.1", port: glideServers.port }];
-  const { GlideClient } = load("@valkey/valkey-glide");
+  const { GlideClient } = requireInProject("@valkey/valkey-glide");
   const glide = await GlideClient.createClient({
     addresses,
     advancedConfiguration: { connectionTimeout: 30_000 },
   });
   t.onTestFinished(() => glide.close());
-  await glideServers.turn("mute");
+  await glideServers.setNetwork("mute");
   const store = redisStore({ send: (name, args) => glide.customCommand([name, ...args]) });
   await eventually(() =>
     assert.rejects(async () => protocolOf(store).ping(), /Redis gave no answer: timed out/),
   );
+}
 
-  const { port, turn } = await startServers(t, "rest");
-  await turn("mute");
+async function assertUpstashTimesOut(t: Scope): Promise<void> {
+  const { port, setNetwork } = await startServers(t, "rest");
+  await setNetwork("mute");
+  // Each timeout ends at once.
   vi.spyOn(systemTimer, "after").mockImplementation((_ms: number, work: () => void) => {
     setImmediate(work);
     return () => {};
   });
-  const client = new (load("@upstash/redis").Redis)({
+  const client = new (requireInProject("@upstash/redis").Redis)({
     url: `http://127.0.0.1:${port}`,
     token: TOKEN,
   });
@@ -358,6 +380,11 @@ test("the timeout of GLIDE, and that of a request to Upstash, are reported as th
     async () => protocolOf(redisStore({ client })).ping(),
     /no answer within 1000 ms/,
   );
+}
+
+test("the timeout of GLIDE, and that of a request to Upstash, are reported as the reason", async (t) => {
+  await assertGlideTimesOut(t);
+  await assertUpstashTimesOut(t);
 });
 
 storeContract(
@@ -365,7 +392,7 @@ storeContract(
   async () => {
     const { port, stop } = await startRedis();
     const options = { addresses: [{ host: "127.0.0.1", port }], requestTimeout: 30_000 };
-    const glide = await load("@valkey/valkey-glide").GlideClient.createClient(options);
+    const glide = await requireInProject("@valkey/valkey-glide").GlideClient.createClient(options);
     return {
       createStore: () =>
         protocolOf(redisStore({ send: (name, args) => glide.customCommand([name, ...args]) })),
@@ -383,7 +410,7 @@ storeContract(
   async () => {
     const redis = await startRedis();
     const { port, stop } = await startRestFront(redis);
-    const { Redis } = load("@upstash/redis");
+    const { Redis } = requireInProject("@upstash/redis");
     const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN });
     return {
       createStore: () => protocolOf(redisStore({ client })),

@@ -1,5 +1,7 @@
-// The store in Durable Objects, in the real workerd: the example, the contract of all stores, random histories, several
-// isolates, and evictions. `npm run test:release` runs more histories.
+// The store in Durable Objects, in the real workerd. Most tests share the Worker programs/objects.mjs, which runs in
+// four isolates, each with its own limiter, over two objects. Its routes call a limiter (/call), reach an object
+// directly (/object), or make the objects fail (/fault). The second half runs the suites that all stores share, with
+// limiters in this process. `npm run test:release` runs more random histories.
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
@@ -31,6 +33,7 @@ const { urls, kill } = await serveIsolates(
   4,
   '"no_nodejs_compat", "no_nodejs_compat_v2"',
 );
+/** A Worker whose objects take the time from the header `now`. */
 const clocked = await serveIsolates(join(ROOT, "test/support/clocked-objects.ts"), 1);
 afterAll(() => Promise.all([kill(), clocked.kill()]));
 extendTimeouts();
@@ -57,17 +60,21 @@ async function flood(policy: string, key: string, count: number) {
   return { allowed: passed, failed };
 }
 
+/** Aborts one of the two objects, which loses its memory and keeps its storage. */
+const evict = (index: number) => fetch(`${urls[0]}/object/tidegate-${index}`, { method: "DELETE" });
+
 test("the example allows three requests, over two isolates", async (t) => {
   cpSync(join(ROOT, "examples/cloudflare"), join(project, "example"), { recursive: true });
-  const own = await serveIsolates(`example/${wrangler.main}`, 2);
-  t.onTestFinished(own.kill);
+  const example = await serveIsolates(`example/${wrangler.main}`, 2);
+  t.onTestFinished(example.kill);
 
   let addresses = 0;
-  // On a busy machine, a check may time out.
+  // On a busy machine, a check may time out. Each try therefore comes from a new address.
   await eventually(async () => {
     const headers = { "cf-connecting-ip": `198.51.100.${++addresses}` };
     const statuses = [];
-    for (const at of [0, 1, 0, 1]) statuses.push((await fetch(own.urls[at]!, { headers })).status);
+    for (const index of [0, 1, 0, 1])
+      statuses.push((await fetch(example.urls[index]!, { headers })).status);
     assert.deepEqual(statuses, [200, 200, 200, 429]);
   }, 20_000);
 });
@@ -80,18 +87,18 @@ test("central: four isolates allow exactly the limit", async () => {
 });
 
 test("a reservation and its permit outlast an eviction", async () => {
-  const evict = (at: number) => fetch(`${urls[0]}/object/tidegate-${at}`, { method: "DELETE" });
   const request = { policy: "jobs", key: "k" };
   const reservation = await eventually(async () => {
-    const own = await call(0, "reserve", request, { id: "first" });
-    assert.equal(own.allowed, true);
-    return own;
+    const decision = await call(0, "reserve", request, { id: "first" });
+    assert.equal(decision.allowed, true);
+    return decision;
   });
 
   // An object that is aborted answers 500.
   for (const { status } of await Promise.all([0, 1].map(evict))) assert.equal(status, 500);
 
   await eventually(async () => {
+    // The one permit of `jobs` is still held, until another isolate settles it.
     const { allowed, source } = await call(1, "peek", request);
     assert.deepEqual({ allowed, source }, { allowed: false, source: "store" });
     assert.ok((await call<{ settled: boolean }>(2, "settle", reservation)).settled);
@@ -104,7 +111,7 @@ test("isolates race while the objects are killed, and nothing passes the limit",
   let kills = 0;
   const killing = (async () => {
     for (; !isOver; kills += 1) {
-      await fetch(`${urls[0]}/object/tidegate-${kills % 2}`, { method: "DELETE" });
+      await evict(kills % 2);
       await flood("central", "between kills", 8);
     }
   })();
@@ -133,6 +140,7 @@ for (const fault of ["failing", "silent"]) {
 
     await fetch(`${urls[0]}/fault/${fault}`);
     assert.equal((await flood("central", request.key, 16)).failed, 16);
+    // Once the circuit is open, a check fails without a call of the object.
     await eventually(async () => {
       const before = await callsOfObjects();
       assert.equal((await call(1, "check", request)).source, "fail-closed");
@@ -140,21 +148,22 @@ for (const fault of ["failing", "silent"]) {
     });
 
     await fetch(`${urls[0]}/fault/none`);
-    for (const at of urls.keys()) {
+    for (const index of urls.keys()) {
       await eventually(async () =>
-        assert.equal((await call(at, "check", request)).source, "store"),
+        assert.equal((await call(index, "check", request)).source, "store"),
       );
     }
   });
 }
 
-// The limiters run in this process. A stub keeps the order of its requests.
-const sent = new Map<string, Promise<unknown>>();
+/** The latest request to each object. */
+const lastRequests = new Map<string, Promise<unknown>>();
+/** Returns a stub that reaches an object over HTTP. Like a real stub, it keeps the order of its requests. */
 const getByName = (name: string) => ({
   fetch(_url: string, init: RequestInit) {
     const send = () => fetch(`${urls[0]}/object/contract-${name}`, init);
-    const response = (sent.get(name) ?? Promise.resolve()).then(send, send);
-    sent.set(name, response);
+    const response = (lastRequests.get(name) ?? Promise.resolve()).then(send, send);
+    lastRequests.set(name, response);
     return response;
   },
 });
@@ -168,19 +177,21 @@ let histories = 0;
 
 /** Returns empty objects that decide by a manual clock, and a function that waits for all their answers. */
 function openClocked(clock: Clock) {
+  // A new prefix of the names gives new, empty objects.
   const prefix = `${clocked.urls[0]}/${++histories}-`;
-  let last: Promise<unknown> = Promise.resolve();
+  let lastResponse: Promise<unknown> = Promise.resolve();
   function post(name: string, init: RequestInit): Promise<Response> {
     const headers = { now: `${clock.now()}` };
-    const response = last.then(async () => {
-      const own = await fetch(prefix + name, { ...init, headers });
-      const text = await own.text();
-      return { ok: own.ok, text: async () => text } as Response;
+    // One request at a time. Its body is read here, so that `idle` waits for that too.
+    const response = lastResponse.then(async () => {
+      const answer = await fetch(prefix + name, { ...init, headers });
+      const text = await answer.text();
+      return { ok: answer.ok, text: async () => text } as Response;
     });
-    last = response;
+    lastResponse = response;
     return response;
   }
-  return { post, idle: () => untilIdle(() => last) };
+  return { post, idle: () => untilIdle(() => lastResponse) };
 }
 
 equalsMemory(HISTORIES, (clock) => {

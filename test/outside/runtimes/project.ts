@@ -1,4 +1,6 @@
-// A temporary project with the packed packages and the files of programs/, and the servers that run in it.
+// A temporary npm project in which the tests of other runtimes run their programs. It has Tidegate's packed packages,
+// as a user would install them, and a copy of programs/. The runtimes themselves, such as Bun and workerd, come from
+// npm too.
 
 import { execFile, spawn } from "node:child_process";
 import { cpSync, writeFileSync } from "node:fs";
@@ -15,12 +17,15 @@ export const BUN = "bun@1.5.0";
 export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];
 
 export const project = temporaryFolder("runtimes");
+/** The environment of all programs in the project. Tests add variables to it. */
 export const env: NodeJS.ProcessEnv = {
   ...userEnvironment,
   DENO_DIR: join(project, ".deno"),
   DENO_NO_UPDATE_CHECK: "1",
 };
+/** Returns the path of an installed command. */
 export const bin = (name: string) => join(project, "node_modules", ".bin", name);
+/** Runs a program in the project, and returns its output. */
 export const run = async (file: string, ...args: string[]) =>
   (await promisify(execFile)(file, args, { cwd: project, env })).stdout;
 
@@ -41,7 +46,10 @@ export async function install(programs: string[], libraries: string[]): Promise<
   );
 }
 
-/** Starts a server. Returns a function that sends it a request from an address, and has its `url`. */
+/**
+ * Starts a server, and waits until it answers. Returns `get(path, address)`, which sends it a request with the
+ * client's address in Cloudflare's header. `get.url` is the URL of the server.
+ */
 export async function serve(scope: Scope, program: string, args: (port: number) => string[]) {
   const port = await freePort();
   const child = spawn(program, args(port), {
@@ -62,18 +70,32 @@ export async function serve(scope: Scope, program: string, args: (port: number) 
   return Object.assign(get, { url });
 }
 
-/** Bundles a Worker and serves it. Its bindings are the variables of Upstash in `env`. */
-export async function serveWorker(scope: Scope, file: string, url = "", flags = "") {
+/**
+ * Bundles a Worker and serves it.
+ * @param serviceUrl replaces SERVICE_URL in its code.
+ * @param flags compatibility flags, each in double quotes, with commas between them.
+ */
+export async function serveWorker(scope: Scope, file: string, serviceUrl = "", flags = "") {
   await run(
     bin("esbuild"),
     file,
     "--bundle",
     "--format=esm",
     "--external:node:*",
-    `--define:SERVICE_URL="${url}"`,
+    `--define:SERVICE_URL="${serviceUrl}"`,
     "--outfile=bundle.js",
   );
 
+  writeWorkerdConfiguration(flags);
+  return serve(scope, bin("workerd"), (port) => [
+    "serve",
+    "config.capnp",
+    `--socket-addr=http=127.0.0.1:${port}`,
+  ]);
+}
+
+/** The Worker may reach the loopback, and gets the variables of Upstash in `env` as its bindings. */
+function writeWorkerdConfiguration(flags: string): void {
   const bindings = Object.keys(env)
     .filter((name) => name.startsWith("UPSTASH_"))
     .map((name) => `(name = "${name}", fromEnvironment = "${name}")`);
@@ -88,10 +110,4 @@ export async function serveWorker(scope: Scope, file: string, url = "", flags = 
         (name = "internet", network = (allow = ["local"]))],
       sockets = [(name = "http", http = (), service = "main")]);`,
   );
-
-  return serve(scope, bin("workerd"), (port) => [
-    "serve",
-    "config.capnp",
-    `--socket-addr=http=127.0.0.1:${port}`,
-  ]);
 }

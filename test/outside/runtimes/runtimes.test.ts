@@ -1,4 +1,6 @@
-// The packed library and client in other runtimes, and under Jest. The servers are those of docs/runtimes.md.
+// Runs the packed library and client in an old Node, Bun, Deno, workerd and Chromium, and under Jest. The programs are
+// those of programs/ and docs/runtimes.md. They share one Redis and one service, whose policy `api` allows a key two
+// requests. The page's own server counts in memory, and allows three.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -50,13 +52,13 @@ policies:
 });
 afterAll(() => Promise.all([redis?.stop(), service?.stop()]));
 
-/** The result of the sources in this Node. */
+/** What programs/library.mjs returns in this process. Each other runtime must return the same. */
 const library = await (await import(import.meta.resolve("./programs/library.mjs"))).useLibrary();
-const [SERVER, WORKER] = codeBlocks("docs/runtimes.md")
+const [PAGE_SERVER, PAGE_WORKER] = codeBlocks("docs/runtimes.md")
   .filter(({ flags }) => flags.file !== undefined)
   .map(({ code }) => code);
 
-/** Sends 20 requests at once. So many must be allowed, and the others get a 429 with our headers. */
+/** Sends 20 requests at once. Exactly `allowed` must pass, and the others get a 429 with the rate limit headers. */
 async function assertLimits(get: () => Promise<Response>, allowed: number): Promise<void> {
   const responses = await Promise.all(Array.from({ length: 20 }, get));
 
@@ -68,9 +70,12 @@ async function assertLimits(get: () => Promise<Response>, allowed: number): Prom
   assert.match(`${headers.get("retry-after")}`, /^\d+$/);
 }
 
-/** Promise 12, with programs/bodies.mjs. Each request waits for the permit of the one before. */
-async function assertSameBodies(url: string, bodies: string): Promise<void> {
-  const see = async (path: string) => {
+/**
+ * Promise 12: a middleware that holds a permit until the end of a body must not change that body.
+ * programs/bodies.mjs serves each body plain, through the fetch wrapper and through Hono.
+ */
+async function assertSameBodies(url: string, bodies: readonly string[]): Promise<void> {
+  const describeResponse = async (path: string) => {
     const response = await fetch(`${url}/${path}`);
     const { byteLength } = await response.arrayBuffer();
     return {
@@ -81,16 +86,17 @@ async function assertSameBodies(url: string, bodies: string): Promise<void> {
     };
   };
 
-  for (const body of bodies.split(" ")) {
-    const expected = await see(`plain/${body}`);
+  for (const body of bodies) {
+    const expected = await describeResponse(`plain/${body}`);
     assert.equal(expected.status, 200);
     for (const path of [`wrapper/${body}`, `hono/${body}`]) {
-      const seen = await eventually(async () => {
-        const one = await see(path);
-        assert.notEqual(one.status, 429);
-        return one;
+      // The previous request may still hold the permit.
+      const actual = await eventually(async () => {
+        const attempt = await describeResponse(path);
+        assert.notEqual(attempt.status, 429);
+        return attempt;
       });
-      assert.deepEqual(seen, expected, path);
+      assert.deepEqual(actual, expected, path);
     }
   }
 }
@@ -108,6 +114,7 @@ for (const [program, ...flags] of [["node"], ["bun"], ["deno", "run", ...PERMISS
       `unix:${socket}`,
     );
 
+    // Each decision is its source and the units left. HTTP and the socket reach the same service, and so one count.
     assert.deepEqual(JSON.parse(output), { library, decisions: ["store 1", "local 1", "local 0"] });
   });
 }
@@ -124,7 +131,7 @@ for (const [program, ...verb] of [
   test(`${program} runs the documented server, which limits by address`, async (t) => {
     writeFileSync(
       join(project, "server.ts"),
-      SERVER!.replace("fetch:", 'hostname: "127.0.0.1", fetch:'),
+      PAGE_SERVER!.replace("fetch:", 'hostname: "127.0.0.1", fetch:'),
     );
     const get = await serve(t, bin(program), (port) => [...verb, `--port=${port}`, "server.ts"]);
     // The wait for the server has taken one unit. Outside Cloudflare, the header with another address has no effect.
@@ -133,21 +140,38 @@ for (const [program, ...verb] of [
 
   test(`in ${program}, a body with a permit keeps its length and its type`, async (t) => {
     const command = (port: number) => [...verb, `--port=${port}`, "bodies.mjs"];
-    await assertSameBodies((await serve(t, bin(program), command)).url, "text bytes stream");
+    await assertSameBodies((await serve(t, bin(program), command)).url, [
+      "text",
+      "bytes",
+      "stream",
+    ]);
   });
 }
 
 test("in workerd, a body with a permit keeps its length and its type", async (t) => {
   const { url } = await serveWorker(t, "bodies.mjs");
-  const bodies = "text bytes stream large fixed fixed-large stale-header compressed encoded";
+  const bodies = [
+    "text",
+    "bytes",
+    "stream",
+    "large",
+    "fixed",
+    "fixed-large",
+    "stale-header",
+    "compressed",
+    "encoded",
+  ];
   await assertSameBodies(url, bodies);
 });
 
 test("workerd runs the documented servers, with the modules of Node", async (t) => {
-  const patient = WORKER!.replace(/"https:.*?"/, "SERVICE_URL").replace('"500ms"', '"1m"');
+  // The page's Worker asks the service of these tests, with a timeout that a busy machine meets.
+  const patientWorker = PAGE_WORKER!
+    .replace(/"https:.*?"/, "SERVICE_URL")
+    .replace('"500ms"', '"1m"');
   for (const { code, allowed } of [
-    { code: SERVER!, allowed: 3 },
-    { code: patient, allowed: 2 },
+    { code: PAGE_SERVER!, allowed: 3 },
+    { code: patientWorker, allowed: 2 },
   ]) {
     writeFileSync(join(project, "documented.ts"), code);
     const get = await serveWorker(t, "documented.ts", serviceUrl);
@@ -159,7 +183,7 @@ describe("workerd without the modules of Node", () => {
   const scope = suiteScope();
   let proxy: Awaited<ReturnType<typeof startFaultProxy>>;
   let get: Awaited<ReturnType<typeof serveWorker>>;
-  const text = async (path: string) => (await get(path, "192.0.2.3")).text();
+  const getText = async (path: string) => (await get(path, "192.0.2.3")).text();
 
   beforeAll(async () => {
     proxy = await startFaultProxy({ target: service.httpPort });
@@ -169,33 +193,33 @@ describe("workerd without the modules of Node", () => {
   });
 
   test("decides in memory", async () =>
-    assert.deepEqual(JSON.parse(await text("/library")), library));
+    assert.deepEqual(JSON.parse(await getText("/library")), library));
 
   test("limits concurrent requests", () => assertLimits(() => get("/api", "192.0.2.4"), 2));
 
   test("releases a permit and refunds a request after the response", async () => {
     for (const path of ["/jobs", "/jobs", "/refund", "/refund"]) {
-      await eventually(async () => assert.equal(await text(path), "hello"));
+      await eventually(async () => assert.equal(await getText(path), "hello"));
     }
   });
 
   for (const limiter of ["memory", "client"]) {
     test(`requests wait for each other in schedule (${limiter})`, async () => {
       const sixAtOnce = () =>
-        Promise.all(Array.from({ length: 6 }, () => text(`/schedule/${limiter}?key=line`)));
+        Promise.all(Array.from({ length: 6 }, () => getText(`/schedule/${limiter}?key=line`)));
       assert.deepEqual(await sixAtOnce(), Array(6).fill("done"));
-      assert.equal(await text(`/schedule/${limiter}?key=line&abandon`), "done");
+      assert.equal(await getText(`/schedule/${limiter}?key=line&abandon`), "done");
       assert.deepEqual(await sixAtOnce(), Array(6).fill("done"));
     });
   }
 
   test("falls back during an outage, and returns to the service", async () => {
     await proxy.turn({ kind: "refuse" });
-    for (let times = 0; times < 10; times += 1) assert.equal(await text("/source"), "fail-open");
+    for (let times = 0; times < 10; times += 1) assert.equal(await getText("/source"), "fail-open");
 
     await proxy.turn({ kind: "pass" });
-    await eventually(async () => assert.equal(await text("/source"), "local"));
-    assert.equal(await text("/source"), "local");
+    await eventually(async () => assert.equal(await getText("/source"), "local"));
+    assert.equal(await getText("/source"), "local");
   });
 });
 
@@ -203,6 +227,7 @@ test("Chromium runs a bundle of the library and one of the client", async (t) =>
   const browser = await launchChromium();
   t.onTestFinished(() => browser.close());
   const page = await browser.newPage();
+  /** Runs code in the page, with the exports of `entry` in the variable `bundle`. */
   const evaluate = async (entry: string, code: string) =>
     page.evaluate(
       `${await run(bin("esbuild"), entry, "--bundle", "--minify", "--global-name=bundle")} ${code}`,

@@ -1,5 +1,8 @@
-// The fault suite on the serverless stores: Durable Objects in the real workerd, and the client of Upstash on a real
-// Redis. The limiters run in this process, so that a proxy can stand between them and the store.
+// The faults of the serverless stores: Durable Objects in the real workerd, and Upstash's client on a real Redis.
+// `faultSuite` puts a store through each fault, and compares what it does with its column in docs/store-faults.md. This
+// file supplies the causes. An outage returns the `reason` that the limiter must report and a `repair`. A text in place
+// of a function is the table's cell for a fault that cannot be caused. The limiters run in this process, so that a
+// proxy can stand between them and the store.
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
@@ -20,7 +23,7 @@ import { startRestFront } from "./rest-front.ts";
 await install(WORKERD, ["@upstash/redis@1.41.1", "pg@8.23.1"]);
 const { Redis } = createRequire(join(project, "package.json"))("@upstash/redis");
 
-/** A text in place of a function is the cell of a cause that cannot be tested on these stores. */
+/** The causes and cells that both stores share. */
 const SERVERLESS_CAUSES = {
   ...NETWORK_CAUSES,
   moved: "no own connection",
@@ -37,6 +40,7 @@ const SERVERLESS_CAUSES = {
   stuck: "no locks",
 };
 
+/** Starts programs/objects.mjs behind a fault proxy. All counts are in one object, in which `query` runs SQL. */
 async function startObjects(context: TestContext) {
   const workerd = await serveIsolates("objects.mjs", 1);
   context.onTestFinished(workerd.kill);
@@ -81,25 +85,27 @@ faultSuite("Durable Objects", startObjects, {
   },
   flood: "**only if Cloudflare reports overload**",
   evicts: "never evicts",
+  // The state of the key k gets a format version, 99, that the store does not know.
   otherVersion: ({ query }) =>
     query("UPDATE tidegate_counts SET state = '[99,[],[]]' WHERE name = 'k:api:k'"),
   damaged: ({ query }) =>
     query("UPDATE tidegate_counts SET state = 'damaged' WHERE name = 'k:api:k'"),
 });
 
+/** Starts Redis, a server with Upstash's REST protocol in front of it, and a fault proxy in front of that. */
 async function startUpstash(context: TestContext) {
   const server = await startRedis();
   context.onTestFinished(() => server.stop());
-  async function serve(token = PASSWORD) {
+  async function startFront(token = PASSWORD) {
     const front = await startRestFront(server, token);
     context.onTestFinished(front.stop);
     return front;
   }
-  const front = await serve();
+  const front = await startFront();
   const network = await startNetwork(context, front.port);
   /** Gives the address to a new REST server. */
-  async function replace(token?: string) {
-    network.proxy.leadTo((await serve(token)).port);
+  async function replaceFront(token?: string) {
+    network.proxy.leadTo((await startFront(token)).port);
     network.proxy.disconnect();
   }
   const connect = () => new Redis({ url: `http://${network.address()}`, token: PASSWORD });
@@ -108,7 +114,7 @@ async function startUpstash(context: TestContext) {
     server,
     front,
     context,
-    replace,
+    replaceFront,
     createStore: () => redisStore({ client: connect() }),
   };
 }
@@ -121,13 +127,13 @@ faultSuite("Upstash", startUpstash, {
     context.onTestFinished(extendTimeouts());
     bypass();
   },
-  async password({ replace }) {
-    await replace("another");
-    return { reason: /WRONGPASS/, repair: replace };
+  async password({ replaceFront }) {
+    await replaceFront("another");
+    return { reason: /WRONGPASS/, repair: replaceFront };
   },
-  restart({ front, replace }) {
+  restart({ front, replaceFront }) {
     front.stop();
-    return { reason: /closed|ECONNRESET|EPIPE/, repair: replace };
+    return { reason: /closed|ECONNRESET|EPIPE/, repair: replaceFront };
   },
 });
 

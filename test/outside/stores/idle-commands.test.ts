@@ -1,11 +1,13 @@
-// Idle processes send no more commands than docs/redis.md says. A busy machine only lowers the counts.
+// docs/redis.md has a table of the commands that an idle process sends to Redis in a month. For each row, a test starts
+// that process, counts its commands for a minute, and projects them to a month. The result may be at most 10% above the
+// page's figure. A busy machine only lowers the counts.
 
 import assert from "node:assert/strict";
 import { createLimiter, type PolicyOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { sleep, systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
-import { startRedis } from "tidegate-test-support/redis-server";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { startDashboard, startTidegate } from "tidegate-test-support/tidegate-process";
 import { describe, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
@@ -13,20 +15,28 @@ import { read } from "../../tidy/repository-files.ts";
 const MINUTES_A_MONTH = 30 * 24 * 60;
 const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
 
-async function startLibrary(url: string, settings: Partial<PolicyOptions> = {}, joins = false) {
+interface LibrarySetUp {
+  readonly settings?: Partial<PolicyOptions>;
+  readonly joinsDashboard?: boolean;
+}
+
+async function startLibrary(
+  url: string,
+  { settings = {}, joinsDashboard = false }: LibrarySetUp = {},
+) {
   const limiter = createLimiter({
     store: redisStore({ url }),
     policies: { api: { limits, ...settings } },
   });
-  if (joins) await joinDashboard(limiter);
+  if (joinsDashboard) await joinDashboard(limiter);
   return { stop: () => limiter.close() };
 }
 
 /** By the start of their row in the page's table. */
 const SET_UPS: Record<string, (url: string) => Promise<{ stop(): Promise<void> }>> = {
   "the library": startLibrary,
-  "with `hybrid`": (url) => startLibrary(url, { coordination: "hybrid" }),
-  "with `joinDashboard`": (url) => startLibrary(url, {}, true),
+  "with `hybrid`": (url) => startLibrary(url, { settings: { coordination: "hybrid" } }),
+  "with `joinDashboard`": (url) => startLibrary(url, { joinsDashboard: true }),
   "the service": (store) => startTidegate(JSON.stringify({ store, policies: { api: { limits } } })),
   "`tidegate dashboard`": (store) => startDashboard(JSON.stringify({ store }), []),
 };
@@ -38,6 +48,17 @@ function statedMillions(name: string) {
   return { sent: Number(sent), withScripts: Number(withScripts) };
 }
 
+/** Counts the commands that clients send, and those together with the ones that scripts run inside Redis. */
+async function countForMinute(redis: RedisServer) {
+  const sources: string[] = [];
+  const monitor = await redis.client.monitor();
+  monitor.on("monitor", (_time, _args, source) => sources.push(source));
+  await sleep(60_000, systemTimers);
+  monitor.disconnect();
+
+  return { sent: sources.filter((source) => source !== "lua").length, withScripts: sources.length };
+}
+
 describe("commands of an idle process", { tags: "release", concurrent: true }, () => {
   for (const [name, start] of Object.entries(SET_UPS)) {
     test(name, async (t) => {
@@ -45,19 +66,11 @@ describe("commands of an idle process", { tags: "release", concurrent: true }, (
       const node = await start(redis.url);
       t.onTestFinished(() => node.stop().then(redis.stop));
 
-      // Let the start pass, then listen for a minute.
+      // Let the commands of the start pass.
       await sleep(15_000, systemTimers);
-      const sources: string[] = [];
-      const monitor = await redis.client.monitor();
-      monitor.on("monitor", (_time, _args, source) => sources.push(source));
-      await sleep(60_000, systemTimers);
-      monitor.disconnect();
+      const inMinute = await countForMinute(redis);
 
       const stated = statedMillions(name);
-      const inMinute = {
-        sent: sources.filter((source) => source !== "lua").length,
-        withScripts: sources.length,
-      };
       for (const column of ["sent", "withScripts"] as const) {
         const millions = (inMinute[column] * MINUTES_A_MONTH) / 1e6;
         t.annotate(`${millions.toFixed(1)} million a month`);

@@ -1,5 +1,7 @@
-// A kill -9 of PostgreSQL loses only plain checks of short limits. Each case has its own crash, because any durable
-// commit also saves all earlier ones.
+// What survives a kill -9 of PostgreSQL. For speed, the store commits plain checks of short limits without waiting for
+// the disk; every other change must be durable. Each case has its own crash, because a durable commit also saves all
+// earlier ones. So does the commit of a mark, the counter by which the store notices lost data, and the tests therefore
+// suppress marks.
 
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
@@ -8,7 +10,7 @@ import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, test, vi } from "vitest";
 import { DataMark } from "../../../packages/tidegate/src/stores/sql/data-mark.ts";
-import { api, LIMIT, opener, take, used } from "./postgres-limiter.ts";
+import { api, checkSource, LIMIT, limitersOn, usedUnits } from "./postgres-limiter.ts";
 
 // A commit that does not wait stays in the server's memory for ten seconds. The kernel survives, so fsync is needless.
 const server = await startPostgres([
@@ -19,10 +21,10 @@ const server = await startPostgres([
 ]);
 afterAll(() => server.stop());
 afterAll(extendTimeouts());
-const open = opener(server.url);
-const hour = [fixedWindow({ name: "hour", limit: LIMIT, window: "1h", start: "first-request" })];
-const month = [calendarWindow({ name: "month", limit: LIMIT, per: "month" })];
-const crash = () => server.kill().then(server.start);
+const openLimiter = limitersOn(server.url);
+const hourly = [fixedWindow({ name: "hour", limit: LIMIT, window: "1h", start: "first-request" })];
+const monthly = [calendarWindow({ name: "month", limit: LIMIT, per: "month" })];
+const crashAndRestart = () => server.kill().then(server.start);
 /** A mark makes its commit durable, and so would hide a call that does not. */
 const omitMarks = () => vi.spyOn(DataMark.prototype, "isDue").mockImplementation(() => false);
 
@@ -30,13 +32,18 @@ interface Case {
   readonly policy?: Partial<PolicyOptions>;
   /** The plan whose count must stay. */
   readonly plan?: string;
+  /** Makes the change that must survive. */
   act(limiter: Limiter, request: { policy: string; key: string }): Promise<unknown>;
 }
 
 const check: Case["act"] = (limiter, request) => limiter.check(request);
 const CASES: Record<string, Case> = {
-  "a monthly quota": { policy: { limits: [...hour, ...month] }, act: check },
-  "the quota of an override": { policy: { overrides: [{ key: "*", limits: month }] }, act: check },
+  // Checks that touch a long limit.
+  "a monthly quota": { policy: { limits: [...hourly, ...monthly] }, act: check },
+  "the quota of an override": {
+    policy: { overrides: [{ key: "*", limits: monthly }] },
+    act: check,
+  },
   "the quota of a plan, after a check without that plan": {
     plan: "paid",
     async act(limiter, request) {
@@ -55,8 +62,10 @@ const CASES: Record<string, Case> = {
   "a quota in a batch of short limits": {
     plan: "paid",
     act: (limiter, request) =>
-      Promise.all([take(limiter, "other"), limiter.check({ ...request, plan: "paid" })]),
+      Promise.all([checkSource(limiter, "other"), limiter.check({ ...request, plan: "paid" })]),
   },
+
+  // Other changes, even under a short limit.
   "a block": { act: (limiter, request) => limiter.block(request, "1h") },
   "a block by blockFor": {
     policy: { blockFor: "1h" },
@@ -70,8 +79,8 @@ const CASES: Record<string, Case> = {
 for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
   test(`kill -9 does not lose ${key}`, async (context) => {
     omitMarks();
-    const { limiter } = open(context, {
-      api: patiently({ limits: hour, plans: { paid: month }, ...policy }),
+    const { limiter } = openLimiter(context, {
+      api: patiently({ limits: hourly, plans: { paid: monthly }, ...policy }),
     });
     const request = { policy: "api", key };
     const read = async () => {
@@ -79,6 +88,7 @@ for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
       assert.equal(source, "store");
       return { allowed, remaining: limits.map(({ remaining }) => remaining) };
     };
+    // The id makes this first count durable, so only the change of the case is at risk.
     await limiter.check(request, { id: "durable" });
 
     const before = await read();
@@ -86,29 +96,30 @@ for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
     const acknowledged = await read();
     assert.notDeepEqual(acknowledged, before);
 
-    await crash();
+    await crashAndRestart();
     assert.deepEqual(await eventually(read), acknowledged);
   });
 }
 
 test("kill -9 does not lose hybrid's payments for a long limit", async (context) => {
   omitMarks();
-  const { limiter } = open(context, { api: patiently({ ...api, coordination: "hybrid" }) });
+  const { limiter } = openLimiter(context, { api: patiently({ ...api, coordination: "hybrid" }) });
 
+  // Checks until one is allowed on credit. The close then pays for it.
   let allowed = 0;
   await eventually(async () => {
     allowed += 1;
-    assert.equal(await take(limiter, "hybrid"), "credit");
+    assert.equal(await checkSource(limiter, "hybrid"), "credit");
   });
   await limiter.close();
 
-  await crash();
-  assert.equal(await used(open(context, {}).limiter, "hybrid"), allowed);
+  await crashAndRestart();
+  assert.equal(await usedUnits(openLimiter(context).limiter, "hybrid"), allowed);
 });
 
 test("kill -9 can lose the last checks of a short limit, but no mark", async (context) => {
   const isDue = omitMarks();
-  const { limiter, warnings } = open(context, { api: patiently({ limits: hour }) });
+  const { limiter, warnings } = openLimiter(context, { api: patiently({ limits: hourly }) });
 
   // The server may happen to write its log just before a crash, and so keep both checks. Then try again.
   let kept = 2;
@@ -118,11 +129,11 @@ test("kill -9 can lose the last checks of a short limit, but no mark", async (co
 
     // Only the first of these two checks writes a mark.
     isDue.mockImplementationOnce(() => true);
-    assert.equal(await take(limiter, `${round}`), "store");
-    assert.equal(await take(limiter, `${round}`), "store");
-    await crash();
+    assert.equal(await checkSource(limiter, `${round}`), "store");
+    assert.equal(await checkSource(limiter, `${round}`), "store");
+    await crashAndRestart();
 
-    kept = await used(limiter, `${round}`);
+    kept = await usedUnits(limiter, `${round}`);
     assert.notEqual(kept, 0);
   }
 
@@ -134,9 +145,9 @@ test("kill -9 can lose the last checks of a short limit, but no mark", async (co
 test("a quota gets a warning if no commit of its role waits for the disk", async (context) => {
   const lax = await startPostgres(["synchronous_commit=off"]);
   context.onTestFinished(() => lax.stop());
-  const { limiter, warnings } = open(context, { url: lax.url });
+  const { limiter, warnings } = openLimiter(context, { url: lax.url });
 
-  await take(limiter, "k");
+  await checkSource(limiter, "k");
 
   const warning = warnings.find(({ code }) => code === "TIDEGATE_STORE_NOT_PERSISTENT");
   assert.match(`${warning?.message}`, /ALTER ROLE postgres SET synchronous_commit = on/);

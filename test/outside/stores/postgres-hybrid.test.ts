@@ -1,4 +1,6 @@
-// Plain `hybrid` in a real PostgreSQL: its saving on a key that all nodes share, and its bound in a flood.
+// `hybrid` coordination on a real PostgreSQL. Under `central`, each check goes to the database. Under `hybrid`, a node
+// allows some checks on credit and pays for them later, which saves transactions but may exceed the limit. Five nodes
+// share one key here, and the tests measure both the saving and the excess.
 
 import assert from "node:assert/strict";
 import { type Decision, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
@@ -7,28 +9,33 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, type TestContext, test, vi } from "vitest";
 import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
-import { opener, take } from "./postgres-limiter.ts";
+import { checkSource, limitersOn } from "./postgres-limiter.ts";
 
 const NODES = 5;
 const CHECKS = 2_000;
+/** The bucket of the floods, a fifth of their checks. */
+const CAPACITY = 400;
 
 const server = await startPostgres(["fsync=off"]);
 afterAll(() => server.stop());
 await server.query(postgresSchema());
-const open = opener(server.url);
+const openLimiter = limitersOn(server.url);
 
-/** Under hybrid, waits until all nodes give credit. */
+/** Opens the nodes, and waits until each decides as usual: on credit under `hybrid`, otherwise in the store. */
 async function startNodes(context: TestContext, policy: PolicyOptions): Promise<Limiter[]> {
   const api = { ...policy, timeout: "1s", onStoreFailure: "deny" } as const;
   // Limiters with the same URL would be one node.
-  const urls = Array.from({ length: NODES }, (_, at) => `${server.url}?application_name=${at}`);
-  const nodes = urls.map((url) => open(context, { url, api }).limiter);
+  const urls = Array.from(
+    { length: NODES },
+    (_, index) => `${server.url}?application_name=${index}`,
+  );
+  const nodes = urls.map((url) => openLimiter(context, { url, api }).limiter);
 
   const source = policy.coordination === "hybrid" ? "credit" : "store";
-  const warmUp = async (node: Limiter, at: number) => {
-    await node.reset({ policy: "api", key: `warm-${at}` });
-    await take(node, `warm-${at}`, 20);
-    assert.equal(await take(node, `warm-${at}`), source);
+  const warmUp = async (node: Limiter, index: number) => {
+    await node.reset({ policy: "api", key: `warm-${index}` });
+    await checkSource(node, `warm-${index}`, 20);
+    assert.equal(await checkSource(node, `warm-${index}`), source);
   };
   await eventually(() => Promise.all(nodes.map(warmUp)));
   return nodes;
@@ -40,6 +47,7 @@ async function sendChecks(nodes: readonly Limiter[], key: string): Promise<Decis
   const send = async (node: Limiter) => {
     for (let count = 0; count < CHECKS / NODES; count += 1) {
       decisions.push(await node.check({ policy: "api", key }));
+      // A check on credit does not yield to the event loop, which the payments need.
       await new Promise(setImmediate);
     }
   };
@@ -76,7 +84,7 @@ for (const { refill, periodMs } of [
   { refill: "400/d", periodMs: 86_400_000 },
 ] as const) {
   test(`a flood gets at most a quarter more than a limit of ${refill}`, async (context) => {
-    const limits = [tokenBucket({ capacity: 400, refill })];
+    const limits = [tokenBucket({ capacity: CAPACITY, refill })];
     const nodes = await startNodes(context, { limits, coordination: "hybrid" });
 
     const startedMs = performance.now();
@@ -84,10 +92,10 @@ for (const { refill, periodMs } of [
 
     const periods = (performance.now() - startedMs) / periodMs;
     // The full bucket and what has been refilled, and a quarter on top.
-    const bound = 1.25 * 400 * (1 + periods);
+    const bound = 1.25 * CAPACITY * (1 + periods);
     const allowed = decisions.filter((decision) => decision.allowed).length;
     context.annotate(`${allowed} allowed, ${countOnCredit(decisions)} on credit`);
     assert.ok(countOnCredit(decisions) > 0);
-    assert.ok(allowed >= 0.75 * 400 && allowed <= bound, `${allowed} allowed, bound ${bound}`);
+    assert.ok(allowed >= 0.75 * CAPACITY && allowed <= bound, `${allowed} allowed, bound ${bound}`);
   });
 }

@@ -1,4 +1,7 @@
-// Rows that several sessions want at once in a real PostgreSQL. Only a transaction that stays open is an outage.
+// Rows that several sessions want at once, in a real PostgreSQL. The store locks the row of a key to change its count.
+// Contention for that lock must only delay a check. A key whose row is held by a transaction that stays open is stuck:
+// that is an outage, but only for this key. `checkSource` makes a check and returns who decided it: "store", or a
+// failure mode such as "fail-closed".
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -12,44 +15,52 @@ import { afterAll, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
-import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
+import {
+  api,
+  checkSource,
+  holdTransaction,
+  LIMIT,
+  limitersOn,
+  usedUnits,
+} from "./postgres-limiter.ts";
 
 const server = await startPostgres(["fsync=off"]);
 afterAll(() => server.stop());
 await server.query(postgresSchema());
-const open = opener(server.url);
+const openLimiter = limitersOn(server.url);
 
+/** Returns SQL that locks the row of a key, and changes nothing. */
 const lockRow = (key: string) =>
   `UPDATE tidegate.counts SET expires = expires WHERE name = 'k:api:${key}'`;
-const allowing = { ...api, timeout: "1s", onStoreFailure: "allow" } as const;
+const failingOpen = { ...api, timeout: "1s", onStoreFailure: "allow" } as const;
 /** Under a long limit, `hybrid` may allow five units without asking. A larger cost always goes to the store. */
 const BEYOND_CREDIT = 6;
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: a stuck key fails open and is not charged, and the store decides others`, async (context) => {
     const key = `locked-${coordination}`;
-    const first = open(context, {}).limiter;
-    await eventually(() => first.ping());
-    await take(first, key);
-    const { limiter, warnings } = open(context, { api: { ...allowing, coordination } });
+    const observer = openLimiter(context).limiter;
+    await eventually(() => observer.ping());
+    await checkSource(observer, key);
+    const { limiter, warnings } = openLimiter(context, { api: { ...failingOpen, coordination } });
     await eventually(() => limiter.ping());
 
-    const release = await hold(context, server.url, lockRow(key));
+    const release = await holdTransaction(context, server.url, lockRow(key));
     const flood: Promise<string>[] = [];
     // More ticks than open a circuit, and more calls than fit into a batch.
     for (let tick = 0; tick < 8; tick += 1) {
-      flood.push(...Array.from({ length: 150 }, () => take(limiter, key, BEYOND_CREDIT)));
-      assert.match(await take(limiter, `other-${tick}`), /^(store|credit)$/);
+      flood.push(...Array.from({ length: 150 }, () => checkSource(limiter, key, BEYOND_CREDIT)));
+      assert.match(await checkSource(limiter, `other-${tick}`), /^(store|credit)$/);
     }
 
     // Beyond its limit, the backlog of the key is denied.
     const sources = (await Promise.all(flood)).filter((source) => source !== "overload");
     assert.deepEqual(new Set(sources), new Set(["fail-open"]));
     assert.ok(sources.length >= Math.min(LIMIT, flood.length));
-    assert.equal(await take(limiter, key, BEYOND_CREDIT), "fail-open");
+    assert.equal(await checkSource(limiter, key, BEYOND_CREDIT), "fail-open");
 
     await release();
-    assert.equal(await used(first, key), 1);
+    assert.equal(await usedUnits(observer, key), 1);
     await limiter.close();
     const codes = warnings.map(({ code }) => code).filter((code) => code !== "TIDEGATE_OVERLOADED");
     assert.deepEqual(
@@ -64,11 +75,11 @@ for (const coordination of ["central", "hybrid"] as const) {
     context.onTestFinished(() => proxy.stop());
     const url = server.url.replace(`${server.port}`, `${proxy.port}`);
     const policy = {
-      ...allowing,
+      ...failingOpen,
       limits: [fixedWindow({ limit: 40, window: "36500d" })],
       coordination,
     };
-    const nodes = Array.from({ length: 30 }, () => open(context, { url, api: policy }));
+    const nodes = Array.from({ length: 30 }, () => openLimiter(context, { url, api: policy }));
     await proxy.turn({ kind: "delay", ms: 10 });
 
     let allowed = 0;
@@ -90,10 +101,10 @@ for (const coordination of ["central", "hybrid"] as const) {
 
 test("a locked key is read and denied without the lock; its changes wait, and keep their order", async (context) => {
   context.onTestFinished(extendTimeouts());
-  const { limiter } = open(context, {});
+  const { limiter } = openLimiter(context);
   const request = { policy: "api", key: "full" };
-  await take(limiter, "full", LIMIT - 1);
-  const release = await hold(context, server.url, lockRow("full"));
+  await checkSource(limiter, "full", LIMIT - 1);
+  const release = await holdTransaction(context, server.url, lockRow("full"));
 
   const denial = await limiter.check([
     { ...request, cost: 2 },
@@ -103,82 +114,101 @@ test("a locked key is read and denied without the lock; its changes wait, and ke
   assert.equal(denial.source, "store");
 
   const changes = [limiter.reset(request), limiter.check(request)];
-  assert.equal(await used(limiter, "full"), LIMIT - 1);
+  assert.equal(await usedUnits(limiter, "full"), LIMIT - 1);
 
   await release();
   await Promise.all(changes);
-  assert.equal(await used(limiter, "full"), 1);
+  assert.equal(await usedUnits(limiter, "full"), 1);
+  // The denied list has left no empty row for the key "beside".
   assert.deepEqual(await server.query("SELECT name FROM tidegate.counts WHERE state = ''"), []);
 });
+
+/** From now on, each update of a count in the table adds a row to TABLE_versions. */
+async function recordVersions(table: string): Promise<void> {
+  await server.query(`CREATE TABLE ${table}_versions ();
+    CREATE FUNCTION ${table}_count() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN INSERT INTO ${table}_versions DEFAULT VALUES; RETURN NEW; END';
+    CREATE TRIGGER counts AFTER UPDATE ON ${table} FOR EACH ROW
+      WHEN (NEW.name LIKE 'k:%') EXECUTE FUNCTION ${table}_count()`);
+}
 
 for (const size of [1, 3, 20]) {
   test(`${size} busy keys: a check adds one version of its row, and survives its deletion`, async (context) => {
     context.onTestFinished(extendTimeouts());
     const table = `tidegate.busy_${size}`;
-    const { limiter } = open(context, { table });
+    const { limiter } = openLimiter(context, { table });
     const keys = Array.from({ length: size }, (_, index) => `k${index}`);
-    const takeAll = () => Promise.all(keys.map((key) => take(limiter, key)));
-    for (let count = 0; count < 5; count += 1) await takeAll();
+    const checkAll = () => Promise.all(keys.map((key) => checkSource(limiter, key)));
+    for (let count = 0; count < 5; count += 1) await checkAll();
 
-    // A trigger adds a row to a second table for each new version of a count.
-    await server.query(`CREATE TABLE ${table}_versions ();
-      CREATE FUNCTION ${table}_count() RETURNS trigger LANGUAGE plpgsql
-        AS 'BEGIN INSERT INTO ${table}_versions DEFAULT VALUES; RETURN NEW; END';
-      CREATE TRIGGER counts AFTER UPDATE ON ${table} FOR EACH ROW
-        WHEN (NEW.name LIKE 'k:%') EXECUTE FUNCTION ${table}_count()`);
-    for (let count = 0; count < 10; count += 1) await takeAll();
+    await recordVersions(table);
+    for (let count = 0; count < 10; count += 1) await checkAll();
     assert.equal((await server.query(`SELECT FROM ${table}_versions`)).length, 10 * size);
 
     await server.query(`DELETE FROM ${table} WHERE name = 'k:api:k0'`);
-    assert.deepEqual(new Set(await takeAll()), new Set(["store"]));
-    const counts = await Promise.all(keys.map((key) => used(limiter, key)));
+    assert.deepEqual(new Set(await checkAll()), new Set(["store"]));
+    const counts = await Promise.all(keys.map((key) => usedUnits(limiter, key)));
     // The deleted key starts again. The others have all 5 + 10 + 1 checks.
     assert.deepEqual(counts, [1, ...keys.slice(1).map(() => 16)]);
   });
 }
 
+/**
+ * Returns the keys that a node checks at once. Each node takes another number of the same 20 keys, in another order.
+ * In every tenth round all nodes add the same new key, whose name sorts between the old ones.
+ */
+function keysOf(node: number, round: number): string[] {
+  const stride = 7 + 6 * node;
+  const keys = Array.from({ length: 2 + 6 * node }, (_, index) => `k${(index * stride) % 20}`);
+  if (round % 10 === 0) keys.push(`k1-${round}`);
+  return keys;
+}
+
 test("nodes that lock the same rows, old and new ones, count exactly and never deadlock", async (context) => {
   context.onTestFinished(extendTimeouts());
-  const nodes = Array.from({ length: 4 }, () => open(context, { table: "mixed" }).limiter);
+  const nodes = Array.from({ length: 4 }, () => openLimiter(context, { table: "mixed" }).limiter);
   const counts = new Map<string, number>();
-  const run = async (limiter: Limiter, node: number) => {
+  const sendRounds = async (limiter: Limiter, node: number) => {
     for (let round = 0; round < 100; round += 1) {
-      // Old keys in an order of the node's own. Now and then, all nodes bring the same new key between them.
-      const keys = Array.from(
-        { length: 2 + 6 * node },
-        (_, at) => `k${(at * (7 + 6 * node)) % 20}`,
-      );
-      if (round % 10 === 0) keys.push(`k1-${round}`);
+      const keys = keysOf(node, round);
       for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
-      const sources = await Promise.all(keys.map((key) => take(limiter, key)));
+      const sources = await Promise.all(keys.map((key) => checkSource(limiter, key)));
       assert.deepEqual(new Set(sources), new Set(["store"]));
     }
   };
 
-  await Promise.all(nodes.map(run));
+  await Promise.all(nodes.map(sendRounds));
 
-  for (const [key, count] of counts) assert.equal(await used(nodes[0]!, key), count, key);
+  for (const [key, count] of counts) assert.equal(await usedUnits(nodes[0]!, key), count, key);
 });
 
-test("a node that freezes with a lock loses it, and its check counts once afterwards", async (context) => {
-  context.onTestFinished(extendTimeouts());
-  const { limiter: other } = open(context, {});
-  await take(other, "frozen");
-  const database = new PostgresDatabase({ connectionString: server.url }, "tidegate.counts");
+/**
+ * Makes this process stand still in its first transaction, with the row locked, until psql has got that row.
+ * Counts how often the work of a transaction runs.
+ */
+function freezeWhileLocking(database: PostgresDatabase, key: string) {
   const transact = database.transact.bind(database);
-  let runs = 0;
+  const work = { runs: 0 };
   database.transact = (transaction) => {
-    const { work } = transaction;
+    const decide = transaction.work;
     transaction.work = (...read) => {
-      // This process stands still until another one has got the row.
-      runs += 1;
-      if (runs === 1) {
-        execFileSync("psql", [server.url, "--command", lockRow("frozen")], { timeout: 30_000 });
+      work.runs += 1;
+      if (work.runs === 1) {
+        execFileSync("psql", [server.url, "--command", lockRow(key)], { timeout: 30_000 });
       }
-      return work(...read);
+      return decide(...read);
     };
     return transact(transaction);
   };
+  return work;
+}
+
+test("a node that freezes with a lock loses it, and its check counts once afterwards", async (context) => {
+  context.onTestFinished(extendTimeouts());
+  const { limiter: other } = openLimiter(context);
+  await checkSource(other, "frozen");
+  const database = new PostgresDatabase({ connectionString: server.url }, "tidegate.counts");
+  const work = freezeWhileLocking(database, "frozen");
 
   const decision = await new SqlStore(database).check({
     policy: createPolicy("api", api),
@@ -186,7 +216,7 @@ test("a node that freezes with a lock loses it, and its check counts once afterw
     cost: 1,
   });
 
-  assert.ok(runs > 1, "the transaction has been repeated");
+  assert.ok(work.runs > 1, "the transaction has been repeated");
   assert.ok(decision.allowed);
-  assert.equal(await used(other, "frozen"), 2);
+  assert.equal(await usedUnits(other, "frozen"), 2);
 });

@@ -1,11 +1,13 @@
-// Pgpool-II can answer a SELECT from its cache, or send it to a standby. Neither may happen to the store's statements.
+// Pgpool-II can answer a SELECT from its cache, or send it to a standby. Either would give the store an old count, so
+// neither may happen to its statements, whatever Pgpool's settings are. The standby here lags by an hour, and records
+// each statement that reaches it.
 
 import assert from "node:assert/strict";
 import { postgresSchema } from "tidegate/postgres";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPgpool, startPostgres, startStandby } from "tidegate-test-support/postgres-server";
 import { afterAll, test } from "vitest";
-import { opener, take, used } from "./postgres-limiter.ts";
+import { checkSource, limitersOn, usedUnits } from "./postgres-limiter.ts";
 
 const IGNORES_COMMENTS = "allow_sql_comments = on";
 const BALANCES_AFTER_WRITES = "disable_load_balance_on_write = 'off'";
@@ -31,26 +33,27 @@ const standby = await startStandby(primary, [
   "shared_preload_libraries=pg_stat_statements",
 ]);
 afterAll(() => standby.stop().then(primary.stop));
-const open = opener(primary.url);
+const openLimiter = limitersOn(primary.url);
 
 for (const [name, settings] of Object.entries(CONFIGURATIONS)) {
   test(`behind Pgpool with ${name}, each read has the latest count`, async (context) => {
     const pgpool = await startPgpool(primary, standby, settings);
     context.onTestFinished(() => pgpool.stop());
-    const pooled = open(context, { url: pgpool.url }).limiter;
+    const pooled = openLimiter(context, { url: pgpool.url }).limiter;
     await standby.query("SELECT pg_stat_statements_reset()");
 
     // This limiter bypasses Pgpool, so its writes do not invalidate the cache.
-    const direct = open(context, {}).limiter;
+    const direct = openLimiter(context).limiter;
     let taken = 0;
     for (const writer of [pooled, direct, pooled]) {
       for (let count = 0; count < 6; count += 1) {
-        assert.equal(await take(writer, name), "store");
+        assert.equal(await checkSource(writer, name), "store");
         taken += 1;
-        assert.equal(await used(pooled, name), taken);
+        assert.equal(await usedUnits(pooled, name), taken);
       }
     }
 
+    // The pattern matches the statements of the store, and none of them may have reached the standby.
     const onStandby = await standby.query(`SELECT query FROM pg_stat_statements
       WHERE query ~ 'tidegate|set_config|to_regnamespace|clock_timestamp'`);
     assert.deepEqual(onStandby, []);

@@ -1,5 +1,7 @@
-// The store in a real PostgreSQL keeps the contract of all stores, decides as memory does, and is exact across
-// processes; also behind PgBouncer. `npm run test:release` runs more histories.
+// Runs the suites that all stores share on a real PostgreSQL: the contract of a store, a comparison with the memory
+// store, random histories against a model, and a race of processes. The set-up is awkward on purpose, with unusual
+// server defaults, a Latin-1 database, PgBouncer, and a table whose name is a keyword of SQL. `npm run test:release`
+// runs more histories.
 
 import assert from "node:assert/strict";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
@@ -20,6 +22,8 @@ import {
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 
 const HISTORIES = isRelease ? 100 : 5;
+const NODES = 2;
+const RACING_CALLS = 3_000;
 
 extendTimeouts();
 // The store must not depend on these defaults.
@@ -31,7 +35,7 @@ const server = await startPostgres([
 const bouncer = await startPgBouncer(server);
 await server.query(`CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0`);
 await server.query(postgresSchema());
-const latin = server.url.replace(/postgres$/, "latin");
+const latinUrl = server.url.replace(/postgres$/, "latin");
 afterAll(async () => {
   await bouncer.stop();
   await server.stop();
@@ -39,10 +43,10 @@ afterAll(async () => {
 const clear = () => server.query("DELETE FROM tidegate.counts");
 
 for (const [name, url] of Object.entries({
-  "in Latin-1": latin,
+  "in Latin-1": latinUrl,
   "behind PgBouncer": bouncer.url,
 })) {
-  // The contract keeps more stores open than the server has connections.
+  // The contract asks for more stores than the server has connections, so it gets the same eight in turn.
   const stores = Array.from({ length: 8 }, () => postgresStore({ url, table: "public.order" }));
   let created = 0;
   const createStore = () => protocolOf(stores[created++ % stores.length]!);
@@ -59,7 +63,8 @@ equalsMemory(HISTORIES, onDatabase(openEmpty));
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`random histories match the model: ${coordination}`, async () => {
-    const world = libraryWorld(coordination, 2, inDatabase(openEmpty));
+    const world = libraryWorld(coordination, NODES, inDatabase(openEmpty));
+    // A failure prints this command with its seed.
     const replay = "npm run test:outside -- test/outside/stores/postgres.test.ts --seed";
     for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
       assert.equal(await findFault(replay, world, seed), undefined);
@@ -67,4 +72,4 @@ for (const coordination of ["central", "hybrid"] as const) {
 }
 
 test("8 processes behind PgBouncer count exactly, although some are killed", () =>
-  raceWithKills({ url: bouncer.url, clear }, 3_000));
+  raceWithKills({ url: bouncer.url, clear }, RACING_CALLS));

@@ -1,4 +1,5 @@
-// Starts proxies that shard keys over several Redis servers, and servers that can stand in for Redis.
+// Starts proxies that shard keys over several Redis servers, and servers that can stand in for Redis. `envoy`,
+// `twemproxy` and `server` each describe a program, and `startProgram` runs it.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -11,8 +12,13 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { TestContext } from "vitest";
 import { typed } from "../proxies/envoy-process.ts";
 
-/** Returns a command line, and may write files into the directory. */
+/** Returns the command line that serves on a port. It may write files into the directory. */
 type Program = (port: number, directory: string) => string[] | Promise<string[]>;
+
+interface Sharding {
+  /** Whether the proxy honours hash tags, so that keys with the same {tag} go to the same server. */
+  readonly keepsTags: boolean;
+}
 
 /** Runs a program until the test ends. Returns its URL when it answers PING. */
 export async function startProgram(context: TestContext, program: Program): Promise<string> {
@@ -41,7 +47,7 @@ const address = (port: number) => ({
   address: { socket_address: { address: "127.0.0.1", port_value: port } },
 });
 
-export function envoy(ports: readonly number[], keepsTags: boolean): Program {
+export function envoy(ports: readonly number[], { keepsTags }: Sharding): Program {
   return (port) => {
     const proxy = {
       ...typed("filters.network.redis_proxy.v3.RedisProxy"),
@@ -49,7 +55,9 @@ export function envoy(ports: readonly number[], keepsTags: boolean): Program {
       settings: { op_timeout: "30s", enable_hashtagging: keepsTags },
       prefix_routes: { catch_all_route: { cluster: "redis" } },
     };
-    const endpoints = [{ lb_endpoints: ports.map((one) => ({ endpoint: address(one) })) }];
+    const endpoints = [
+      { lb_endpoints: ports.map((shardPort) => ({ endpoint: address(shardPort) })) },
+    ];
     const filters = [{ name: "redis", typed_config: proxy }];
     const load_assignment = { cluster_name: "redis", endpoints };
     const static_resources = {
@@ -61,7 +69,7 @@ export function envoy(ports: readonly number[], keepsTags: boolean): Program {
   };
 }
 
-export function twemproxy(ports: readonly number[], keepsTags: boolean): Program {
+export function twemproxy(ports: readonly number[], { keepsTags }: Sharding): Program {
   return async (port, directory) => {
     const lines = [
       "pool:",
@@ -69,20 +77,21 @@ export function twemproxy(ports: readonly number[], keepsTags: boolean): Program
       "  redis: true",
       ...(keepsTags ? ['  hash_tag: "{}"'] : []),
       "  servers:",
-      ...ports.map((one) => `    - 127.0.0.1:${one}:1`),
+      ...ports.map((shardPort) => `    - 127.0.0.1:${shardPort}:1`),
     ];
     writeFileSync(join(directory, "pool.yml"), `${lines.join("\n")}\n`);
+    // twemproxy always listens on a second port, for its statistics.
     const statistics = ["-a", "127.0.0.1", "-s", String(await freePort())];
     return ["nutcracker", "-c", "pool.yml", "-o", "log", ...statistics];
   };
 }
 
-/** @param name a package with its version, as scripts/programs/test-programs.mjs installs it in `bin`. */
+/** @param name "PACKAGE=VERSION", which scripts/programs/test-programs.mjs has installed in the folder `bin`. */
 export function server(name: string, bin: string): Program {
   const program = name.split("=")[0]!;
-  const own = program === "kvrocks" ? ["--lua-strict-key-accessing", "yes"] : ["--save", ""];
+  const options = program === "kvrocks" ? ["--lua-strict-key-accessing", "yes"] : ["--save", ""];
   return (port, directory) => {
     const place = ["--port", String(port), "--bind", "127.0.0.1", "--dir", directory];
-    return [join(bin, program), ...place, ...own];
+    return [join(bin, program), ...place, ...options];
   };
 }

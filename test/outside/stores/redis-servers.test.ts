@@ -1,4 +1,7 @@
-// The servers and proxies of docs/redis.md: limits are exact on each, and services share their changes.
+// The servers and proxies that docs/redis.md lists. Each must pass two groups of assertions: `assertExact`, that
+// concurrent checks get exactly their limit, and `assertShared`, for all else that nodes keep in Redis. The proxies
+// spread keys over three shared servers, with or without regard for hash tags, the {part} of a key that keeps related
+// keys together. Each use of a server gets a new prefix for its keys.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -24,26 +27,28 @@ import { redisClaims } from "../../../packages/server/src/node/cluster/redis-cla
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { envoy, server, startProgram, twemproxy } from "./redis-proxies.ts";
 
+/** The installed servers, each as "PACKAGE=VERSION" with the folder of its program. */
 const STORES: [name: string, bin: string][] = JSON.parse(process.env.TIDEGATE_TEST_STORES!);
 const KEYS = Array.from({ length: 40 }, (_, index) => `user-${index * 7_919}`);
 const policies = patient({
   bucket: { limits: [tokenBucket({ capacity: 10, refill: "1/d" })] },
   log: { limits: [slidingLog({ limit: 10, window: "1d" })] },
   window: { limits: [fixedWindow({ limit: 10, window: "36500d" })] },
-  pair: { limits: [fixedWindow({ limit: 20, window: "36500d" })] },
+  /** Goes into lists with `window`, which denies first. */
+  roomy: { limits: [fixedWindow({ limit: 20, window: "36500d" })] },
   jobs: { limits: [concurrency({ limit: 2, ttl: "1h" })] },
 });
 
 let shards: RedisServer[];
-let prefixes = 0;
+let prefixNumber = 0;
 afterAll(extendTimeouts());
 beforeAll(async () => {
   shards = await Promise.all([1, 2, 3].map(() => startRedis()));
 });
 afterAll(() => Promise.all(shards.map((shard) => shard.stop())));
-const ports = () => shards.map(({ port }) => port);
+const shardPorts = () => shards.map(({ port }) => port);
 
-function open(context: TestContext, options: RedisStoreOptions) {
+function openLimiter(context: TestContext, options: RedisStoreOptions) {
   const warnings: Warning[] = [];
   const telemetry = {
     onWarning(warning: Warning) {
@@ -56,10 +61,10 @@ function open(context: TestContext, options: RedisStoreOptions) {
   return Object.assign(limiter, { warnings });
 }
 
-/** Asserts exact counts under concurrent checks, and returns the codes of the limiter's warnings. */
-async function assertExact(context: TestContext, options: RedisStoreOptions): Promise<string[]> {
-  prefixes += 1;
-  const limiter = open(context, { ...options, prefix: `p${prefixes}` });
+type TestLimiter = ReturnType<typeof openLimiter>;
+
+/** Checks each key 25 times in each of three ways: plainly, with an id, and in a list. */
+async function assertConcurrentChecks(limiter: TestLimiter): Promise<void> {
   const passed = { bucket: 0, log: 0, window: 0 };
 
   // Each round begins with another key. The first one is made before the connection is open.
@@ -69,7 +74,7 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
       limiter.check({ policy: "bucket", key }),
       limiter.check({ policy: "log", key }, { id: `${round}` }),
       limiter.check([
-        { policy: "pair", key },
+        { policy: "roomy", key },
         { policy: "window", key },
       ]),
     ]);
@@ -80,25 +85,37 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
   }
   // Each of the 40 keys has a limit of 10.
   assert.deepEqual(passed, { bucket: 400, log: 400, window: 400 });
-  assert.equal((await limiter.peek({ policy: "pair", key: KEYS[0]! })).remaining, 10);
+  // Only the 10 allowed lists have taken from the 20 of `roomy`.
+  assert.equal((await limiter.peek({ policy: "roomy", key: KEYS[0]! })).remaining, 10);
+}
 
+async function assertReservations(limiter: TestLimiter): Promise<void> {
   const reservation = await limiter.reserve({ policy: "log", key: "a", cost: 9 });
   assert.equal((await limiter.settle(reservation, 4)).remaining, 6);
+
   const permit = await limiter.reserve({ policy: "jobs", key: "a", cost: 2 });
-  // A limit that gets a name gets another Redis key for its entries.
+  // A limit that gets a name gets another Redis key for its entries. The 4 units and the permits must move along.
   const log = slidingLog({ limit: 10, window: "1d", name: "named" });
   const jobs = concurrency({ limit: 2, ttl: "1h", name: "named" });
   limiter.setPolicy("log", { ...policies.log, limits: [log] });
   limiter.setPolicy("jobs", { ...policies.jobs, limits: [jobs] });
   assert.equal((await limiter.refund({ policy: "log", key: "a", cost: 3 })).remaining, 9);
   assert.equal((await limiter.settle(permit)).settled, true);
+}
+
+/** Asserts exact counts under concurrent checks, and returns the codes of the limiter's warnings. */
+async function assertExact(context: TestContext, options: RedisStoreOptions): Promise<string[]> {
+  prefixNumber += 1;
+  const limiter = openLimiter(context, { ...options, prefix: `p${prefixNumber}` });
+  await assertConcurrentChecks(limiter);
+  await assertReservations(limiter);
   await limiter.close();
   return limiter.warnings.map(({ code }) => code);
 }
 
 /** A node gives credit, and pays for it. */
 async function assertCredit(context: TestContext, url: string): Promise<void> {
-  const limiter = open(context, { url, prefix: `credit${prefixes}` });
+  const limiter = openLimiter(context, { url, prefix: `credit${prefixNumber}` });
   limiter.setPolicy("bucket", { ...policies.bucket, coordination: "hybrid" });
   const request = { policy: "bucket", key: "a" } as const;
   await eventually(async () => {
@@ -107,7 +124,8 @@ async function assertCredit(context: TestContext, url: string): Promise<void> {
     assert.equal((await limiter.check(request)).source, "credit");
   });
   await limiter.close();
-  const other = open(context, { url, prefix: `credit${prefixes}` });
+  const other = openLimiter(context, { url, prefix: `credit${prefixNumber}` });
+  // The close has paid the unit on credit, which leaves 10 - 5 - 1.
   assert.equal((await other.peek(request)).remaining, 4);
 }
 
@@ -141,21 +159,21 @@ async function assertHistory(redis: ThroughRedis): Promise<void> {
 
 /** Two services see each other, and an override of one reaches the other. */
 async function assertServicesMeet(context: TestContext, url: string): Promise<void> {
-  const settings = { store: url, redis: { prefix: `service${prefixes}` } };
-  const [one, other] = [await startNode(context, settings), await startNode(context, settings)];
+  const settings = { store: url, redis: { prefix: `service${prefixNumber}` } };
+  const [writer, reader] = [await startNode(context, settings), await startNode(context, settings)];
 
-  await eventually(() => one.override({ key: "a", blocked: true }));
+  await eventually(() => writer.override({ key: "a", blocked: true }));
 
   await eventually(async () => {
-    assert.equal((await other.check("a")).limitName, "blocked");
-    assert.equal((await one.status()).nodes.length, 2);
+    assert.equal((await reader.check("a")).limitName, "blocked");
+    assert.equal((await writer.status()).nodes.length, 2);
   });
-  await Promise.all([one.service.drain(), other.service.drain()]);
+  await Promise.all([writer.service.drain(), reader.service.drain()]);
 }
 
 /** The store counts the limiters that have announced a policy. */
 async function assertLimitersCounted(context: TestContext, url: string): Promise<void> {
-  const store = protocolOf(redisStore({ url, prefix: `nodes${prefixes}` })) as SharedTestStore;
+  const store = protocolOf(redisStore({ url, prefix: `nodes${prefixNumber}` })) as SharedTestStore;
   store.attach(undefined);
   context.onTestFinished(() => store.detach(undefined));
 
@@ -169,14 +187,15 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
   await assertCredit(context, url);
 
   // Without hash tags, the keys of some prefixes are on one server by chance.
-  for (const prefix of ["a", "b", "c", "d", "e", "f"].map((one) => `${one}${prefixes}`)) {
+  for (const prefix of ["a", "b", "c", "d", "e", "f"].map((letter) => `${letter}${prefixNumber}`)) {
     const node = { name: "node", report: async () => "" };
     const redis = new ThroughRedis(connectRedis(url), prefix, node as never, systemTimers);
     context.onTestFinished(() => redis.close());
 
     await assertChangeLog(redis);
     await assertHistory(redis);
-    assert.equal((await redisClaims(redis)("claim", 0))[0]![2], "claim");
+    const claims = await redisClaims(redis)("claim", 0);
+    assert.equal(claims[0]![2], "claim");
     await redis.close();
   }
 
@@ -200,7 +219,7 @@ for (const proxy of [envoy, twemproxy]) {
   for (const keepsTags of [true, false]) {
     const tags = `${keepsTags ? "with" : "without"} hash tags`;
     test(`trap 35: ${proxy.name} over three servers is exact, ${tags}`, async (context) => {
-      const url = await startProgram(context, proxy(ports(), keepsTags));
+      const url = await startProgram(context, proxy(shardPorts(), { keepsTags }));
 
       assert.deepEqual(await assertExact(context, { url }), []);
       assert.deepEqual(
@@ -219,12 +238,12 @@ for (const proxy of [envoy, twemproxy]) {
   }
 
   test(`${proxy.name}: lists that wait for the first connection count each key on its server`, async (context) => {
-    const url = await startProgram(context, proxy(ports(), false));
-    const limiter = open(context, { url, prefix: `burst-${proxy.name}` });
+    const url = await startProgram(context, proxy(shardPorts(), { keepsTags: false }));
+    const limiter = openLimiter(context, { url, prefix: `burst-${proxy.name}` });
 
     const lists = Array.from({ length: 1_000 }, (_, index) =>
       limiter.check([
-        { policy: "pair", key: KEYS[index % KEYS.length]! },
+        { policy: "roomy", key: KEYS[index % KEYS.length]! },
         { policy: "window", key: "common" },
       ]),
     );
@@ -236,14 +255,18 @@ for (const proxy of [envoy, twemproxy]) {
   test(`${proxy.name}: a server that has lost its data is reported`, async (context) => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
-    const url = await startProgram(context, proxy([shards[0]!.port, redis.port], true));
-    const limiter = open(context, { url, prefix: `lost-${proxy.name}` });
+    const url = await startProgram(
+      context,
+      proxy([shards[0]!.port, redis.port], { keepsTags: true }),
+    );
+    const limiter = openLimiter(context, { url, prefix: `lost-${proxy.name}` });
     const checkEach = async () => {
       for (const key of KEYS) {
-        assert.equal((await limiter.check({ policy: "pair", key, cost: 0 })).source, "store");
+        assert.equal((await limiter.check({ policy: "roomy", key, cost: 0 })).source, "store");
       }
     };
     await checkEach();
+    // The store notices a loss by a mark that it has left on the server.
     await eventually(async () => assert.notDeepEqual(await redis.client.keys("*:mark"), []));
 
     await redis.client.multi().flushall().script("FLUSH").exec();
@@ -256,7 +279,7 @@ for (const proxy of [envoy, twemproxy]) {
   test(`${proxy.name} over one server keeps all keys in one call, and shows eviction`, async (context) => {
     const redis = await startRedis({ args: ["--maxmemory-policy", "allkeys-lru"] });
     context.onTestFinished(() => redis.stop());
-    const url = await startProgram(context, proxy([redis.port], false));
+    const url = await startProgram(context, proxy([redis.port], { keepsTags: false }));
 
     assert.deepEqual(await assertExact(context, { url }), ["TIDEGATE_REDIS_EVICTS"]);
     const calls = /cmdstat_evalsha:calls=(\d+)/.exec(await redis.client.info("commandstats"))![1];
@@ -265,6 +288,9 @@ for (const proxy of [envoy, twemproxy]) {
 }
 
 test("twemproxy rejects a database number, and the error names that", async (context) => {
-  const url = await startProgram(context, twemproxy(ports(), true));
-  await assert.rejects(open(context, { url: `${url}/1` }).ping(), /rejects a database number/);
+  const url = await startProgram(context, twemproxy(shardPorts(), { keepsTags: true }));
+  await assert.rejects(
+    openLimiter(context, { url: `${url}/1` }).ping(),
+    /rejects a database number/,
+  );
 });

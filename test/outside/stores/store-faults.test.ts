@@ -1,4 +1,7 @@
-// The fault suite on PostgreSQL.
+// The faults of a real PostgreSQL. `faultSuite` puts a store through each fault, and compares what it does with its
+// column in docs/store-faults.md. This file supplies the causes. An outage returns the `reason` that the limiter must
+// report and a `repair`. A text in place of a function is the table's cell for a fault that cannot be caused. The store
+// logs in as the role `app`, through a fault proxy.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -16,16 +19,16 @@ import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/netwo
 import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
 import { faultSuite } from "../../behaviour/store-faults/suite.ts";
 
-/** Starts a server behind a fault proxy. `serve` starts one more, for a failover. */
-async function start(context: TestContext) {
-  async function serve() {
+/** Starts a server behind a fault proxy. `startServer` starts one more, for a failover. */
+async function startBehindProxy(context: TestContext) {
+  async function startServer() {
     const server = await startPostgres();
     context.onTestFinished(() => server.stop());
     await server.query(`CREATE ROLE app LOGIN; GRANT CREATE ON DATABASE postgres TO app;
       SET ROLE app; ${postgresSchema()}`);
     return server;
   }
-  const server = await serve();
+  const server = await startServer();
   const network = await startNetwork(context, server.port, /COMMIT \/\* tidegate/);
   const url = () => `postgres://app:${PASSWORD}@${network.address()}/postgres`;
   return {
@@ -33,7 +36,7 @@ async function start(context: TestContext) {
     server,
     query: server.query,
     url,
-    serve,
+    startServer,
     createStore: () => postgresStore({ url: url() }),
   };
 }
@@ -46,12 +49,28 @@ async function demote(server: PostgresServer): Promise<void> {
   await server.start();
 }
 
-faultSuite("PostgreSQL", start, {
+/** Replaces the data of `standby` by a base backup of `primary`, from which it receives nothing more. */
+async function restartAsCopyOf(primary: PostgresServer, standby: PostgresServer): Promise<void> {
+  const [row] = await standby.query("SHOW data_directory");
+  const directory = `${row!.data_directory}`;
+  const { uid, gid } = statSync(directory);
+  await standby.crash();
+  await rm(directory, { recursive: true });
+
+  // The files must belong to the user that runs the server.
+  const args = ["--dbname", primary.url, "--pgdata", directory, "--checkpoint=fast", "--no-sync"];
+  await promisify(execFile)("pg_basebackup", args, { uid, gid, cwd: tmpdir() });
+  writeFileSync(`${directory}/standby.signal`, "");
+  await standby.start();
+}
+
+faultSuite("PostgreSQL", startBehindProxy, {
   ...NETWORK_CAUSES,
   async password({ query, url }) {
     const [row] = await query("ALTER ROLE app PASSWORD 'another'; SHOW hba_file");
     writeFileSync(`${row!.hba_file}`, "host all app all scram-sha-256\nhost all all all trust\n");
     await query("SELECT pg_reload_conf()");
+    // The reload takes a moment. Wait until the old password fails.
     await eventually(() => {
       const client = new pg.Client(url());
       return assert.rejects(client.connect().finally(() => client.end()));
@@ -61,6 +80,7 @@ faultSuite("PostgreSQL", start, {
       repair: () => query(`ALTER ROLE app PASSWORD '${PASSWORD}'`),
     };
   },
+
   async permission({ query }) {
     await query("REVOKE UPDATE ON tidegate.counts FROM app");
     return {
@@ -68,28 +88,37 @@ faultSuite("PostgreSQL", start, {
       repair: () => query("GRANT UPDATE ON tidegate.counts TO app"),
     };
   },
+
   async readOnly({ server, query }) {
     await demote(server);
     return { reason: /read-only|recovery/, repair: () => query("SELECT pg_promote()") };
   },
+
   // A small file system would need a mount, so a trigger raises the error of a full disk.
   async full({ query }) {
     await query(`CREATE FUNCTION no_room() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END';
       CREATE TRIGGER no_room BEFORE INSERT OR UPDATE ON tidegate.counts FOR EACH ROW EXECUTE FUNCTION no_room()`);
     return { reason: /disk_full/, repair: () => query("DROP FUNCTION no_room CASCADE") };
   },
+
   async restart({ server }) {
     await server.crash();
     return { reason: /connection|ECONNRESET/i, repair: server.start };
   },
+
   frozen({ server }) {
     server.signal("SIGSTOP");
     return { reason: /answer|connection/i, repair: () => server.signal("SIGCONT") };
   },
-  async demoted({ server, proxy, serve }) {
+
+  async demoted({ server, proxy, startServer }) {
     await demote(server);
-    return { reason: /read-only|recovery/, repair: async () => proxy.leadTo((await serve()).port) };
+    return {
+      reason: /read-only|recovery/,
+      repair: async () => proxy.leadTo((await startServer()).port),
+    };
   },
+
   idleClosed:
     ({ query }) =>
     () =>
@@ -101,33 +130,29 @@ faultSuite("PostgreSQL", start, {
     await holder.query("BEGIN; SELECT FROM tidegate.counts WHERE name = 'k:api:k' FOR UPDATE");
     return () => holder.end();
   },
+
   emptied:
     ({ query }) =>
     () =>
       query("DROP TABLE tidegate.counts"),
   // A standby that has received nothing since its base backup is promoted, and takes the address.
-  async snapshot({ server, serve, proxy }) {
-    const standby = await serve();
-    const [row] = await standby.query("SHOW data_directory");
-    const directory = `${row!.data_directory}`;
-    const { uid, gid } = statSync(directory);
-    await standby.crash();
-    await rm(directory, { recursive: true });
-    const args = ["--dbname", server.url, "--pgdata", directory, "--checkpoint=fast", "--no-sync"];
-    await promisify(execFile)("pg_basebackup", args, { uid, gid, cwd: tmpdir() });
-    writeFileSync(`${directory}/standby.signal`, "");
-    await standby.start();
+  async snapshot({ server, startServer, proxy }) {
+    const standby = await startServer();
+    await restartAsCopyOf(server, standby);
     return async () => {
       await server.crash();
       await standby.query("SELECT pg_promote()");
       proxy.leadTo(standby.port);
     };
   },
+
   async volatile({ query }) {
     await query("ALTER TABLE tidegate.counts SET UNLOGGED");
     return /SET LOGGED/;
   },
+
   evicts: "never evicts",
+  // The state of the key k gets a format version, 99, that the store does not know.
   otherVersion: ({ query }) =>
     query("UPDATE tidegate.counts SET state = '[99,[],[]]' WHERE name = 'k:api:k'"),
   damaged: ({ query }) =>

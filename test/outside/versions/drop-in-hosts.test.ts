@@ -1,4 +1,7 @@
-// The drop-in stores in older versions of their hosts. old-application.test.ts has the throttlers that are rejected.
+// A drop-in store plugs Tidegate into another rate limiter, its host. These tests install older versions of each host
+// from npm, and run the same contracts as for the current ones. `hostContract` takes a function that starts an
+// application with a given limit, and returns its URL. old-application.test.ts has the versions of @nestjs/throttler
+// that are rejected.
 
 import assert from "node:assert/strict";
 import express from "express";
@@ -45,7 +48,8 @@ for (const { version, fastify } of [
     // Otherwise Fastify would limit only the routes inside this plugin.
     Object.assign(plugin, { [Symbol.for("skip-override")]: true });
 
-    fastifyContract(createApp as never, plugin as never, version.startsWith("10."));
+    const hasWindowFunctions = version.startsWith("10.");
+    fastifyContract(createApp as never, plugin as never, hasWindowFunctions);
   });
 }
 
@@ -76,6 +80,14 @@ for (const version of ["1.6.34", "1.7.0"]) {
   describe(`better-auth ${version}`, { tags: "release" }, () => {
     const load = installForSuite(`better-auth@${version}`);
     const users: string[] = [];
+
+    /** better-auth counts by address, so each user of the contract gets one of its own. */
+    function addressOf(user: string): string {
+      if (!users.includes(user)) users.push(user);
+      const index = users.indexOf(user);
+      return `198.18.${Math.floor(index / 256)}.${index % 256}`;
+    }
+
     hostContract(async (t, options, max) => {
       const customStorage = betterAuthStorage(options);
       const rateLimit = { enabled: true, window: HOUR_MS / 1_000, max, customStorage };
@@ -85,12 +97,10 @@ for (const version of ["1.6.34", "1.7.0"]) {
         rateLimit,
       });
 
-      // better-auth counts by address, so each user of the contract gets an address of its own.
+      // The contract expects a server that answers with Retry-After.
       const app = express().set("env", "test");
       app.use(async (req, res) => {
-        if (!users.includes(userOf(req))) users.push(userOf(req));
-        const number = users.indexOf(userOf(req));
-        const headers = { "x-forwarded-for": `198.18.${number >> 8}.${number & 255}` };
+        const headers = { "x-forwarded-for": addressOf(userOf(req)) };
         const response = await handler(
           new Request("https://example.com/api/auth/get-session", { headers }),
         );

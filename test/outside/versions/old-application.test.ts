@@ -1,4 +1,6 @@
-// The packed packages beside old dependencies, on old versions of Node, and in a bundle of webpack.
+// Installs the packed packages into applications that are not up to date: beside old dependencies, on old versions of
+// Node, and in a bundle of webpack. application.mjs uses Tidegate with a shared Redis, and prints "done" if all went
+// well.
 
 import assert from "node:assert/strict";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
@@ -8,6 +10,22 @@ import { type RedisServer, startRedis } from "tidegate-test-support/redis-server
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { install } from "./install.ts";
+
+/** Bundles a file of the project into ENTRY.cjs, and returns webpack's errors. */
+function bundle({ folder, require }: ReturnType<typeof install>, entry: string): Promise<unknown> {
+  const options = {
+    context: folder,
+    entry,
+    target: "node",
+    optimization: { minimize: false },
+    output: { path: folder, filename: `${entry}.cjs` },
+  };
+  return new Promise((resolve) => {
+    require("webpack")(options, (error: unknown, stats: { toJson(): { errors: [] } }) =>
+      resolve(error ?? stats.toJson().errors),
+    );
+  });
+}
 
 describe("an application", { tags: "release" }, () => {
   let tarballs: string[];
@@ -27,21 +45,22 @@ describe("an application", { tags: "release" }, () => {
 
   for (const throttler of ["4.2.1", "5.2.0"]) {
     test(`installs beside throttler ${throttler} and other old packages, whose use is rejected at the start`, () => {
-      const old = ["ws@7.5.10", "@grpc/grpc-js@1.8.22", "ioredis@4.31.0", "pg@8.7.3"];
-      const { run } = install(...tarballs, ...old, `@nestjs/throttler@${throttler}`);
+      const oldPackages = ["ws@7.5.10", "@grpc/grpc-js@1.8.22", "ioredis@4.31.0", "pg@8.7.3"];
+      const { run } = install(...tarballs, ...oldPackages, `@nestjs/throttler@${throttler}`);
 
+      // The errors must be the same whether or not Node can require an ES module.
       for (const flag of ["--experimental-require-module", "--no-experimental-require-module"]) {
-        const start = (code: string) => () => run(process.execPath, flag, "--eval", code);
+        const evaluating = (code: string) => () => run(process.execPath, flag, "--eval", code);
         assert.throws(
-          start('require("tidegate/drop-in").nestThrottlerStorage({})'),
+          evaluating('require("tidegate/drop-in").nestThrottlerStorage({})'),
           /must be version 6 or later/,
         );
         assert.throws(
-          start(`require("tidegate/redis").redisStore({ url: "${redis.url}" })`),
+          evaluating(`require("tidegate/redis").redisStore({ url: "${redis.url}" })`),
           /needs ioredis 5/,
         );
         assert.throws(
-          start('require("tidegate/grpc").rateLimit({})'),
+          evaluating('require("tidegate/grpc").rateLimit({})'),
           /1\.10 or later|'ServerInterceptingCall'/,
         );
       }
@@ -62,23 +81,10 @@ describe("an application", { tags: "release" }, () => {
 
   for (const version of ["5.90.3", "5.114.5"]) {
     test(`runs as a bundle of webpack ${version}, without its packages`, async () => {
-      const { folder, run, require } = installApplication(`webpack@${version}`, "ioredis@5.11.1");
-      const errorsOfBundling = (entry: string) =>
-        new Promise((resolve) => {
-          const options = {
-            context: folder,
-            entry,
-            target: "node",
-            optimization: { minimize: false },
-          };
-          require("webpack")(
-            { ...options, output: { path: folder, filename: `${entry}.cjs` } },
-            (error: unknown, stats: { toJson(): { errors: [] } }) =>
-              resolve(error ?? stats.toJson().errors),
-          );
-        });
+      const project = installApplication(`webpack@${version}`, "ioredis@5.11.1");
+      const { folder, run } = project;
 
-      assert.deepEqual(await errorsOfBundling("./application.mjs"), []);
+      assert.deepEqual(await bundle(project, "./application.mjs"), []);
 
       // An application with another client has no ioredis.
       run("npm", "uninstall", "--prefix=.", "--no-audit", "--legacy-peer-deps", "ioredis");
@@ -86,8 +92,9 @@ describe("an application", { tags: "release" }, () => {
         join(folder, "other.js"),
         'require("tidegate/redis").redisStore({ send() {} });',
       );
-      assert.deepEqual(await errorsOfBundling("./other.js"), []);
+      assert.deepEqual(await bundle(project, "./other.js"), []);
 
+      // Both bundles run without any installed package.
       rmSync(join(folder, "node_modules"), { recursive: true });
       assert.equal(run(process.execPath, "application.mjs.cjs", redis.url), "done\n");
       run(process.execPath, "other.js.cjs");

@@ -1,4 +1,7 @@
-// The last three major versions of each Redis client keep the store's contract, also through an outage.
+// An application may hand its own Redis client to the store. These tests install the last three major versions of
+// ioredis and node-redis, and run two suites on each: `storeContract`, which every store must keep, and
+// `outageContract`, by which the checks of an outage are not charged after it. The latter also runs with the options
+// that change how a client queues or answers.
 
 import { redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
@@ -25,19 +28,19 @@ function lateClients<Kind extends string>(
 }
 
 /** Adds the contract of outages for each client, and that of stores for a server and for a Cluster. */
-function contracts(clients: Record<string, OpenClient>, options: Record<string, unknown>): void {
+function addContracts(clients: Record<string, OpenClient>, options: Record<string, unknown>): void {
   for (const [kind, open] of Object.entries(clients)) outageContract(kind, open, options);
 
   for (const kind of ["server", "cluster"]) {
     const start = async () => {
-      const restore = extendTimeouts();
+      const restoreTimeouts = extendTimeouts();
       const redis = await (kind === "server" ? startRedis() : startRedisCluster());
       const { port } = "nodes" in redis ? redis.nodes[0]! : redis;
       const { client, close } = await clients[kind]!(port, options);
       return {
         createStore: () => protocolOf(redisStore({ client })),
         async close() {
-          restore();
+          restoreTimeouts();
           await close();
           await redis.stop();
         },
@@ -55,7 +58,7 @@ for (const version of ["4.31.0", "5.4.1", "6.2.0"]) {
       return ioredisClients({ Redis, Cluster });
     });
 
-    contracts(clients, { keyPrefix: "app:" });
+    addContracts(clients, { keyPrefix: "app:" });
     outageContract("cluster", clients.cluster, { keyPrefix: "{app}:" });
     for (const options of [
       { enableOfflineQueue: false },
@@ -75,7 +78,10 @@ for (const version of ["4.7.1", "5.12.5", "6.3.1"]) {
     const { server, cluster } = clients;
     const major = Number.parseInt(version, 10);
 
-    contracts(major < 5 ? { server, cluster } : clients, major < 6 ? {} : { keyPrefix: "app:" });
+    // Pools and Sentinels are tested from version 5 on, and keyPrefix from version 6 on.
+    const available = major < 5 ? { server, cluster } : clients;
+    const options = major < 6 ? {} : { keyPrefix: "app:" };
+    addContracts(available, options);
     outageContract("server", server, { disableOfflineQueue: true });
     if (major < 5) {
       outageContract("server", server, { legacyMode: true });

@@ -1,4 +1,6 @@
-// Checks for ten concurrent requests under a real tracer, and prints what their traces contain.
+// An application under a real tracer, OpenTelemetry or Sentry. Tidegate sends the checks of concurrent requests
+// together, so its commands must not appear in the trace of any one request, and each request must continue in its own
+// trace. This program makes checks with each kind of store and client, and prints counts of both faults as JSON.
 
 import { createRequire } from "node:module";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,8 +13,10 @@ const {
   serviceUrl,
 } = JSON.parse(process.argv[2]);
 const require = createRequire(`${folder}/package.json`);
+/** The trace of each span that has started. */
 const spanTraceIds = [];
 
+// Each tracer gives `inRequest`, which runs work in a new trace, and `traceId`, which returns the current one.
 function startOpenTelemetry() {
   const api = require("@opentelemetry/api");
   const { NodeSDK } = require("@opentelemetry/sdk-node");
@@ -45,13 +49,15 @@ function startSentry() {
 const { inRequest, traceId } = tracerName === "Sentry" ? startSentry() : startOpenTelemetry();
 // OpenTelemetry patches a module only when something requires it.
 require("node:http");
-const client = new (require("ioredis"))(redisUrl);
+const Redis = require("ioredis");
+const client = new Redis(redisUrl);
+
 const requestTraceIds = [];
 /** For each callback and each await: whether it ran in the trace of its own request. */
 const contextsKept = [];
 const telemetry = { onDecision: ({ key }) => contextsKept.push(key === traceId()), onWarning() {} };
 
-// As in a framework that loads its routes lazily.
+// The limiters are created inside a request, as in a framework that loads its routes lazily.
 const limiters = await inRequest(async () => {
   requestTraceIds.push(traceId());
   const { createLimiter, tokenBucket } = await import("tidegate");
@@ -75,6 +81,7 @@ const limiters = await inRequest(async () => {
     );
 });
 
+/** Handles a request. Its key is its trace id, so that a callback can tell whether it runs in the right trace. */
 async function handle(limiter) {
   const request = { policy: "api", key: traceId() };
   requestTraceIds.push(request.key);
@@ -94,13 +101,14 @@ for (const maxMemory of [0, 1]) {
 await sleep(1_500);
 await client.config("SET", "maxmemory", 0);
 
-const own = await inRequest(() => client.get("own").then(traceId));
-console.log(
-  JSON.stringify({
-    tracesRedis: spanTraceIds.filter((id) => id === own).length > 1,
-    sharedSpans:
-      spanTraceIds.filter((id) => requestTraceIds.includes(id)).length - requestTraceIds.length,
-    lostContexts: contextsKept.filter((isKept) => !isKept).length,
-  }),
-);
+// A control: the tracer must see a command of the application itself, as a span beside that of the request.
+const controlTraceId = await inRequest(() => client.get("own").then(traceId));
+const tracesRedis = spanTraceIds.filter((id) => id === controlTraceId).length > 1;
+
+// Each request has one span of its own. Any further one comes from Tidegate.
+const spansInRequests = spanTraceIds.filter((id) => requestTraceIds.includes(id)).length;
+const sharedSpans = spansInRequests - requestTraceIds.length;
+const lostContexts = contextsKept.filter((isKept) => !isKept).length;
+
+console.log(JSON.stringify({ tracesRedis, sharedSpans, lostContexts }));
 process.exit();

@@ -1,4 +1,7 @@
-// Checks a code block without running it: with the parser of its language, or by the file that its flags name.
+// Checks a code block of the documentation without running it. A flag after its language may say how the block is
+// covered: `test=FILE` names the test that follows it, `from=FILE` the source that it quotes, `output` marks the output
+// of the block above, and `untested` needs a reason on the page. Other blocks must parse, or be in a language that
+// code-blocks.slow.test.ts runs.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -11,10 +14,15 @@ import { isExempt } from "./programs.ts";
 
 const FLAGS = ["continued", "file", "output", "test", "from", "untested"];
 /** code-blocks.slow.test.ts compiles or runs these languages. */
-const CODE = ["ts", "js", "sh"];
-/** A call of the `tidegate` command in a shell script, with its arguments. */
-const COMMAND =
-  /(?:^ *(?:\w+=\S+ )*|\$\()(?:npm run tidegate --|(?:npx (?:-p \S+ )?)?tidegate) ([^#|&;>)\n]*)/gm;
+const RUN_LANGUAGES = ["ts", "js", "sh"];
+
+/** The start of a line with any variable assignments, or the start of a $(...). */
+const COMMAND_START = /^ *(?:\w+=\S+ )*|\$\(/.source;
+const TIDEGATE = /npm run tidegate --|(?:npx (?:-p \S+ )?)?tidegate/.source;
+/** All up to a comment, an operator of the shell or the end of the line. */
+const ARGUMENTS = /[^#|&;>)\n]*/.source;
+/** A call of the `tidegate` command in a shell script. Captures its arguments. */
+const COMMAND = new RegExp(`(?:${COMMAND_START})(?:${TIDEGATE}) (${ARGUMENTS})`, "gm");
 
 /** Rejects if the block is wrong, or if no test covers it. */
 export async function checkBlock(page: string, block: CodeBlock, previous?: CodeBlock) {
@@ -30,14 +38,15 @@ export async function checkBlock(page: string, block: CodeBlock, previous?: Code
   } else if ("untested" in flags) {
     assertPageExplainsUntested(page, code);
   } else if ("output" in flags) {
-    const runs = previous && CODE.includes(previous.language) && !isExempt(previous);
-    assert.ok(runs, "the block above this output does not run");
+    const previousRuns =
+      previous && RUN_LANGUAGES.includes(previous.language) && !isExempt(previous);
+    assert.ok(previousRuns, "the block above this output does not run");
   } else if (language === "json") {
     JSON.parse(code);
   } else if (language === "yaml") {
     await checkConfiguration(code);
   } else {
-    assert.ok(CODE.includes(language), `no test for "${language}"`);
+    assert.ok(RUN_LANGUAGES.includes(language), `no test for "${language}"`);
     // It would change the packages of this repository.
     assert.ok(!/^npm (i|install|ci)\b/m.test(code), "an installation needs a test in test/outside");
   }

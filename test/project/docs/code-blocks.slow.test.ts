@@ -1,4 +1,6 @@
-// Runs or compiles every code block of every Markdown file. docs/contributing/writing-docs.md has the rules.
+// Tests every code block of every Markdown file, in two steps. A page is valid if its programs compile and its other
+// blocks pass `checkBlock`. It works if its examples run and print what the page shows. That is slow, so outside a
+// release it is done only for the README and for changed pages. docs/contributing/writing-docs.md has the rules.
 
 import assert from "node:assert/strict";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "tidegate-test-support/code-blocks";
@@ -10,6 +12,7 @@ import { compile, programsOf } from "./programs.ts";
 import { runExamples } from "./run-examples.ts";
 
 const fence = (info: string, code: string) => `~~~${info}\n${code}\n~~~\n`;
+
 /** Pages with one mistake each, to show that this test can fail. */
 const MISTAKES = [
   { name: "no language", markdown: fence("", "a"), message: /no test for ""/ },
@@ -17,6 +20,7 @@ const MISTAKES = [
   {
     name: "a wrong import",
     markdown: fence("ts", 'import { nope } from "tidegate";'),
+    // The compiler names the line and column on the page.
     message: /\(2,10\).*nope/,
   },
   {
@@ -47,10 +51,13 @@ const pages = allFiles()
   .filter((path) => path.endsWith(".md"))
   .map((page) => ({ page, blocks: codeBlocks(page) }))
   .filter(({ blocks }) => blocks.length > 0);
+
+// One run of the compiler serves all pages. Each error begins with the path of its page.
 const programs = [...pages, ...MISTAKES].flatMap(({ page, blocks }) => programsOf(page, blocks));
 const directory = temporaryFolder("docs");
 const typeErrors = compile(directory, programs);
 
+/** Rejects with all problems of the page, each with its line. */
 async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<void> {
   const problems = typeErrors.filter((error) => error.startsWith(`${page}/`));
   for (const [index, block] of blocks.entries()) {
@@ -62,10 +69,10 @@ async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<vo
 }
 
 const { findChangedFiles } = await import(`${ROOT}scripts/testing/changed-files.mjs`);
-const changed: string[] = findChangedFiles();
+const changedFiles: string[] = findChangedFiles();
 
 for (const { page, blocks } of pages) {
-  const tags = page === "README.md" || changed.includes(page) ? [] : "release";
+  const tags = page === "README.md" || changedFiles.includes(page) ? [] : "release";
   test(`the code of ${page} is valid`, () => checkPage(page, blocks));
   test(`the code of ${page} works`, { tags }, () => runExamples(page, blocks));
 }

@@ -1,4 +1,6 @@
-// Compiles the example of each docstring. The build of the site checks that each public function has one.
+// Compiles the `@example` of each docstring. An example is a fragment, so it is completed to a program: it gets the
+// exports of its own file, some common imports, and declarations of the values that an application would have. The
+// build of the site checks that each public function has an example.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -42,7 +44,7 @@ const GLOBALS = `declare global {
   const pg: typeof import("pg");
 }`;
 
-/** By a part of the file's path. */
+/** A further line for the examples of a file whose path contains the key. */
 const FRAMEWORKS = {
   express: 'declare const app: import("express").Express;',
   fastify: 'declare const app: import("fastify").FastifyInstance;',
@@ -51,23 +53,37 @@ const FRAMEWORKS = {
   grpc: 'import * as grpc from "@grpc/grpc-js";',
 };
 
-/** Returns a program for each `@example` of a source file. All its imports are on the first line. */
+const EXPORTED_NAME = /(?<=^export (async )?(function|class|const) )\w+/gm;
+/** The lines of a docstring after `@example`, up to the next tag or its end. */
+const EXAMPLE = /(?<=@example\n)( +\* (?!@).*\n)+/g;
+/** The star at the start of such a line, and a code fence after it. */
+const MARGIN = /^ +\* (```.*)?/gm;
+
+/** Returns the imports and declarations for an example, all on one line. */
+function preambleOf(path: string, source: string, code: string): string {
+  const exported: string[] = source.match(EXPORTED_NAME) ?? [];
+  const isFree = (name: string) => !exported.includes(name) && !code.includes(`const ${name} `);
+  const ownModule = JSON.stringify(join(ROOT, path.replace(/ts$/, "js")));
+
+  const ownImport = `import { ${[...new Set(exported)]} } from ${ownModule};`;
+  const commonImports = Object.entries(IMPORTS).map(
+    ([from, names]) => `import { ${names.split(", ").filter(isFree)} } from "${from}";`,
+  );
+  const frameworkLines = Object.entries(FRAMEWORKS)
+    .filter(([name]) => path.includes(name))
+    .map(([, line]) => line);
+  return [ownImport, ...commonImports, ...frameworkLines].join("");
+}
+
+/** Returns a program for each `@example` of a source file. */
 function examplesOf(path: string, source: string): Program[] {
-  const exported = source.match(/(?<=^export (async )?(function|class|const) )\w+/gm) ?? [];
-  const examples = source.match(/(?<=@example\n)( +\* (?!@).*\n)+/g) ?? [];
+  const examples = source.match(EXAMPLE) ?? [];
   return examples.map((example, index) => {
-    const code = example.replace(/^ +\* (```.*)?/gm, "");
-    const isFree = (name: string) =>
-      !exported.some((other) => other === name) && !code.includes(`const ${name} `);
-    const ownModule = JSON.stringify(join(ROOT, path.replace(/ts$/, "js")));
-    const lines = [
-      `import { ${[...new Set(exported)]} } from ${ownModule};`,
-      ...Object.entries(IMPORTS).map(
-        ([from, names]) => `import { ${names.split(", ").filter(isFree)} } from "${from}";`,
-      ),
-      ...Object.entries(FRAMEWORKS).flatMap(([name, line]) => (path.includes(name) ? [line] : [])),
-    ];
-    return { file: `${path}/example-${index + 1}.ts`, code: `${lines.join("")}\n${code}` };
+    const code = example.replace(MARGIN, "");
+    return {
+      file: `${path}/example-${index + 1}.ts`,
+      code: `${preambleOf(path, source, code)}\n${code}`,
+    };
   });
 }
 
@@ -76,10 +92,11 @@ test("the examples of all docstrings compile", () => {
   const errors = compile(temporaryFolder("docstrings"), [
     { file: "globals.ts", code: GLOBALS },
     ...sources.flatMap((path) => examplesOf(path, read(path))),
+    // A mistake on purpose.
     ...examplesOf("packages/tidegate/src/index.ts", " * @example\n * limiter.nope();\n"),
   ]);
 
-  // The one mistake shows that the examples are found and checked.
+  // That one mistake shows that the examples are found and checked.
   assert.equal(errors.length, 1, errors.join("\n"));
   assert.match(errors[0]!, /'nope' does not exist/);
 });

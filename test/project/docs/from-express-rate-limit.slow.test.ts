@@ -1,11 +1,15 @@
-// docs/coming-from/express-rate-limit.md, beside express-rate-limit. Two applications get the same requests.
+// Tests the advice of docs/coming-from/express-rate-limit.md. Each `row` is a row of the page's tables: one application
+// uses express-rate-limit with that option, another uses Tidegate as the row says, and both get the same requests. Both
+// allow two requests a minute. A request is written as the status that it asks the application for, so [200, 401] is a
+// success and then a failed login. `fakeDate()` stops the date three seconds after a full minute, and returns a
+// function that moves it.
 
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { stripTypeScriptTypes } from "node:module";
 import type { AddressInfo } from "node:net";
 import express, { type Request, type RequestHandler, type Response } from "express";
-import { ipKeyGenerator, type Options, rateLimit as theirs } from "express-rate-limit";
+import { rateLimit as expressRateLimit, ipKeyGenerator, type Options } from "express-rate-limit";
 import { parseList } from "structured-headers";
 import { fixedWindow, type Limiter, memoryStore, slidingWindow } from "tidegate";
 import { expressRateLimitStore } from "tidegate/drop-in";
@@ -24,15 +28,22 @@ import {
 } from "tidegate-test-support/side-by-side";
 import { type TestContext, test, vi } from "vitest";
 
-type OwnOptions = Partial<Parameters<typeof rateLimit>[0]>;
+type TidegateOptions = Partial<Parameters<typeof rateLimit>[0]>;
 
 const row = rowsOf("docs/coming-from/express-rate-limit.md");
-const TWO = { windowMs: 60_000, limit: 2 };
-const two = fixedWindow({ limit: 2, window: "1m" });
+const TWO_A_MINUTE = { windowMs: 60_000, limit: 2 };
+const twoAMinute = fixedWindow({ limit: 2, window: "1m" });
+/** Announces that a request for "/never" has arrived. */
 const events = new EventEmitter();
 const OTHER_CLIENT = { status: 200, from: "192.0.2.9" };
-/** From the start of `fakeDate()` to the next full minute, when the windows of both libraries begin at once. */
+/** From the start of `fakeDate()` to the next full minute. */
 const TO_FULL_MINUTE_MS = 57_000;
+
+/** At a full minute, a window by the clock and a window by the first request begin together. */
+function stopDateAtFullMinute(): void {
+  const pass = fakeDate();
+  pass(TO_FULL_MINUTE_MS);
+}
 
 /** Serves a middleware. The path is the status of the answer; "/never" gets none. */
 async function serve(t: TestContext, middleware: RequestHandler) {
@@ -51,26 +62,33 @@ async function serve(t: TestContext, middleware: RequestHandler) {
 
 type Get = Awaited<ReturnType<typeof serve>>;
 
-/** Serves express-rate-limit with the `old` options, and Tidegate with its `own`. */
-function serveBoth(t: TestContext, old: Partial<Options> = {}, own: OwnOptions = {}) {
-  const ours = rateLimit({ limiter: limiterOf([two]), policy: "api", ...own });
-  return Promise.all([serve(t, theirs({ ...TWO, ...old })), serve(t, ours)]);
+/** Serves express-rate-limit and Tidegate, in that order, each with its options. */
+function serveBoth(
+  t: TestContext,
+  theirOptions: Partial<Options> = {},
+  ourOptions: TidegateOptions = {},
+) {
+  const ours = rateLimit({ limiter: limiterOf([twoAMinute]), policy: "api", ...ourOptions });
+  return Promise.all([
+    serve(t, expressRateLimit({ ...TWO_A_MINUTE, ...theirOptions })),
+    serve(t, ours),
+  ]);
 }
 
 /** A request, given by the status that it asks for, and perhaps by the address of its client. */
 type Ask = number | { status: number; from: string };
 
 /** Sends the same requests to each application, and returns the statuses of each. */
-function statusesOf(gets: readonly Get[], requests: Ask[]) {
+function statusesOf(apps: readonly Get[], requests: Ask[]) {
   const statusOf = async (get: Get, ask: Ask) => {
     const response = await (typeof ask === "number" ? get(ask) : get(ask.status, ask.from));
     return response.status;
   };
-  return inTurn(gets, (get) => inTurn(requests, (ask) => statusOf(get, ask)));
+  return inTurn(apps, (get) => inTurn(requests, (ask) => statusOf(get, ask)));
 }
 
-async function assertBoth(gets: readonly Get[], requests: Ask[], expected: number[]) {
-  assert.deepEqual(await statusesOf(gets, requests), [expected, expected]);
+async function assertBoth(apps: readonly Get[], requests: Ask[], expected: number[]) {
+  assert.deepEqual(await statusesOf(apps, requests), [expected, expected]);
 }
 
 test("the two middlewares of the page answer as with their own stores, although Redis is down", async (t) => {
@@ -78,7 +96,7 @@ test("the two middlewares of the page answer as with their own stores, although 
   const body = stripTypeScriptTypes(code)
     .replaceAll(/^import .*/gm, "")
     .replace("6379", `${await freePort()}`);
-  const run = new Function(
+  const pageMiddlewares = new Function(
     "rateLimit",
     "redisStore",
     "expressRateLimitStore",
@@ -89,14 +107,16 @@ test("the two middlewares of the page answer as with their own stores, although 
     t.onTestFinished(store.shutdown);
     return store;
   };
+  // Without the two stores, express-rate-limit counts in its own memory.
   const none = () => undefined;
-  const gets = [
-    await serve(t, run(theirs, none, none)),
-    await serve(t, run(theirs, redisStore, dropIn)),
+  const apps = [
+    await serve(t, pageMiddlewares(expressRateLimit, none, none)),
+    await serve(t, pageMiddlewares(expressRateLimit, redisStore, dropIn)),
   ];
 
+  // Only failed logins count, and the page allows five.
   const logins = [...Array(6).fill(200), ...Array(5).fill(401)];
-  await assertBoth(gets, [...logins, 200], [...logins, 429]);
+  await assertBoth(apps, [...logins, 200], [...logins, 429]);
 });
 
 test("with the drop-in store, a window starts with the first request of a client", async (t) => {
@@ -104,27 +124,31 @@ test("with the drop-in store, a window starts with the first request of a client
   const store = expressRateLimitStore({
     store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }),
   });
-  const gets = [await serve(t, theirs(TWO)), await serve(t, theirs({ ...TWO, store }))];
-  await assertBoth(gets, [200, 200, 200], [200, 200, 429]);
+  const apps = [
+    await serve(t, expressRateLimit(TWO_A_MINUTE)),
+    await serve(t, expressRateLimit({ ...TWO_A_MINUTE, store })),
+  ];
+  await assertBoth(apps, [200, 200, 200], [200, 200, 429]);
 
   pass(59_999);
-  await assertBoth(gets, [200], [429]);
+  await assertBoth(apps, [200], [429]);
 
   pass(1);
-  await assertBoth(gets, [200], [200]);
+  await assertBoth(apps, [200], [200]);
 });
 
 row("`windowMs`, `limit`", async (t) => {
   const pass = fakeDate();
   const limiter = limiterOf([slidingWindow({ limit: 2, window: "1m" })]);
-  const gets = [...(await serveBoth(t)), await serve(t, rateLimit({ limiter, policy: "api" }))];
-  assert.deepEqual(await statusesOf(gets, [200, 200, 200]), Array(3).fill([200, 200, 429]));
+  const apps = [...(await serveBoth(t)), await serve(t, rateLimit({ limiter, policy: "api" }))];
+  assert.deepEqual(await statusesOf(apps, [200, 200, 200]), Array(3).fill([200, 200, 429]));
 
+  // Only the fixed window, the second of the three, starts anew at the full minute.
   pass(TO_FULL_MINUTE_MS);
-  assert.deepEqual(await statusesOf(gets, [200]), [[429], [200], [429]]);
+  assert.deepEqual(await statusesOf(apps, [200]), [[429], [200], [429]]);
 
   pass(30_000);
-  const [ofOriginal, , ofSlidingWindow] = await statusesOf(gets, [200, 200]);
+  const [ofOriginal, , ofSlidingWindow] = await statusesOf(apps, [200, 200]);
   assert.deepEqual(ofOriginal, [200, 200]);
   assert.deepEqual(ofSlidingWindow, [200, 200]);
 });
@@ -132,23 +156,28 @@ row("`windowMs`, `limit`", async (t) => {
 row("`limit` as a function", async (t) => {
   fakeDate();
   const limit = (req: Request) => (req.ip === OTHER_CLIENT.from ? 1 : 2);
-  const gets = await serveBoth(t, { limit }, { limits: (req) => [{ ...two, limit: limit(req) }] });
-  await assertBoth(gets, [OTHER_CLIENT, OTHER_CLIENT, 200, 200], [200, 429, 200, 200]);
+  const apps = await serveBoth(
+    t,
+    { limit },
+    { limits: (req) => [{ ...twoAMinute, limit: limit(req) }] },
+  );
+  await assertBoth(apps, [OTHER_CLIENT, OTHER_CLIENT, 200, 200], [200, 429, 200, 200]);
 });
 
 row("`keyGenerator`, `ipKeyGenerator`", async (t) => {
   fakeDate();
   const keyGenerator = (req: Request) => `${req.path} ${ipKeyGenerator(req.ip!)}`;
-  const gets = await serveBoth(
+  const apps = await serveBoth(
     t,
     { keyGenerator },
     { key: (req) => `${req.path} ${clientIp(req)}` },
   );
-  await assertBoth(gets, [200, 200, 200, 201, OTHER_CLIENT], [200, 200, 429, 201, 200]);
+  await assertBoth(apps, [200, 200, 200, 201, OTHER_CLIENT], [200, 200, 429, 201, 200]);
 });
 
 row("`ipv6Subnet`, 56 by default", async (t) => {
   fakeDate();
+  // The first three networks share a /56, but no two share a /64.
   const requests = ["1", "2", "3", "100"].map((net) => ({
     status: 200,
     from: `2001:db8:0:${net}::1`,
@@ -181,17 +210,17 @@ row("`skipFailedRequests`", async (t) => {
   fakeDate();
   const refundWhen = (_req: Request, res: Response) =>
     !res.writableFinished || res.statusCode >= 400;
-  const gets = await serveBoth(t, { skipFailedRequests: true }, { refundWhen });
-  await inTurn(gets, abort);
-  await assertBoth(gets, [500, 404, 200, 200, 200], [500, 404, 200, 200, 429]);
+  const apps = await serveBoth(t, { skipFailedRequests: true }, { refundWhen });
+  await inTurn(apps, abort);
+  await assertBoth(apps, [500, 404, 200, 200, 200], [500, 404, 200, 200, 429]);
 });
 
 row("`skipSuccessfulRequests`", async (t) => {
   fakeDate();
   const refundWhen = (_req: Request, res: Response) => res.writableFinished && res.statusCode < 400;
-  const gets = await serveBoth(t, { skipSuccessfulRequests: true }, { refundWhen });
-  await inTurn(gets, abort);
-  await assertBoth(gets, [200, 200, 200, 401, 200], [200, 200, 200, 401, 429]);
+  const apps = await serveBoth(t, { skipSuccessfulRequests: true }, { refundWhen });
+  await inTurn(apps, abort);
+  await assertBoth(apps, [200, 200, 200, 401, 200], [200, 200, 200, 401, 429]);
 });
 
 row("`handler`, `message`, `statusCode`", async (t) => {
@@ -206,43 +235,44 @@ row("`handler`, `message`, `statusCode`", async (t) => {
 });
 
 row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
-  fakeDate()(TO_FULL_MINUTE_MS);
-  const limiter = limiterOf([{ ...two, name: "basic" }]);
-  const gets = await serveBoth(t, { standardHeaders: "draft-8", identifier: "basic" }, { limiter });
-  const [old, own] = await inTurn(gets, async (get) => {
+  stopDateAtFullMinute();
+  const limiter = limiterOf([{ ...twoAMinute, name: "basic" }]);
+  const apps = await serveBoth(t, { standardHeaders: "draft-8", identifier: "basic" }, { limiter });
+  const [theirs, ours] = await inTurn(apps, async (get) => {
     const { headers } = await get();
     const [state, policy] = ["ratelimit", "ratelimit-policy"].map((name) =>
       parseList(headers.get(name)!),
     );
+    // Only express-rate-limit adds the partition key, `pk`. Remove it, and compare the rest.
     return { state, policy, hadKey: policy![0]![1].delete("pk") };
   });
-  assert.deepEqual(old, { ...own, hadKey: true });
-  assert.equal(own!.hadKey, false);
+  assert.deepEqual(theirs, { ...ours, hadKey: true });
+  assert.equal(ours!.hadKey, false);
 });
 
 row('`standardHeaders: true`, `"draft-7"`', async (t) => {
-  fakeDate()(TO_FULL_MINUTE_MS);
+  stopDateAtFullMinute();
   for (const { standardHeaders, headers } of [
     { standardHeaders: true, headers: "draft-6" },
     { standardHeaders: "draft-7", headers: "draft-7" },
   ] as const) {
-    const [old, own] = await inTurn(
+    const [theirs, ours] = await inTurn(
       await serveBoth(t, { standardHeaders }, { headers }),
       async (get) => [...(await get()).headers].filter(([name]) => name.startsWith("ratelimit")),
     );
-    assert.notDeepEqual(own, []);
-    assert.deepEqual(own, old);
+    assert.notDeepEqual(ours, []);
+    assert.deepEqual(ours, theirs);
   }
 });
 
 row("`legacyHeaders`, on by default", async (t) => {
-  fakeDate()(TO_FULL_MINUTE_MS);
-  const gets = [
+  stopDateAtFullMinute();
+  const apps = [
     ...(await serveBoth(t, {}, { legacyHeaders: "unix-time" })),
     (await serveBoth(t, {}, { legacyHeaders: true }))[1],
     (await serveBoth(t))[1],
   ];
-  const fields = await inTurn(gets, async (get) => {
+  const fields = await inTurn(apps, async (get) => {
     const { headers } = await get();
     const field = (name: string) => headers.get(`x-ratelimit-${name}`);
     return { limit: field("limit"), remaining: field("remaining"), reset: field("reset") };
@@ -259,11 +289,11 @@ row("`store`", async (t) => {
   if (withoutRedis) return t.skip(withoutRedis);
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
-  const limits = [{ ...two, window: "36500d" }];
-  const gets = await inTurn([0, 1], () =>
+  const limits = [{ ...twoAMinute, window: "36500d" }];
+  const apps = await inTurn([0, 1], () =>
     serve(t, rateLimit({ limiter: sharedLimiterOf(t, redis.url, { limits }), policy: "api" })),
   );
-  assert.deepEqual((await statusesOf(gets, [200, 200])).flat(), [200, 200, 429, 429]);
+  assert.deepEqual((await statusesOf(apps, [200, 200])).flat(), [200, 200, 429, 429]);
 });
 
 row("`passOnStoreError`", async (t) => {
@@ -275,12 +305,12 @@ row("`passOnStoreError`", async (t) => {
     resetKey() {},
   });
   const shared = (options: object): Limiter =>
-    sharedLimiterOf(t, url, { limits: [two], ...options });
-  const gets = [
+    sharedLimiterOf(t, url, { limits: [twoAMinute], ...options });
+  const apps = [
     ...(await serveBoth(t, { store: failing() }, { limiter: shared({ onStoreFailure: "deny" }) })),
     ...(await serveBoth(t, { store: failing(), passOnStoreError: true }, { limiter: shared({}) })),
   ];
-  assert.deepEqual((await statusesOf(gets, [200])).flat(), [500, 503, 200, 200]);
+  assert.deepEqual((await statusesOf(apps, [200])).flat(), [500, 503, 200, 200]);
 });
 
 row("`validate`", async (t) => {
@@ -289,25 +319,28 @@ row("`validate`", async (t) => {
   vi.spyOn(console, "error").mockImplementation(onWarning);
   const untrusting = (middleware: RequestHandler) =>
     express().set("trust proxy", false).use(middleware);
-  const ours = rateLimit({ limiter: limiterOf([two]), policy: "api", onWarning });
-  for (const middleware of [theirs(TWO), ours]) await (await serve(t, untrusting(middleware)))();
+  const ours = rateLimit({ limiter: limiterOf([twoAMinute]), policy: "api", onWarning });
+  for (const middleware of [expressRateLimit(TWO_A_MINUTE), ours])
+    await (await serve(t, untrusting(middleware)))();
   assert.deepEqual(codes, ["ERR_ERL_UNEXPECTED_X_FORWARDED_FOR", "TIDEGATE_FORWARDED_FOR_IGNORED"]);
 });
 
 row(["`resetKey(key)`, `getKey(key)`", "`req.rateLimit.used`, `.resetTime`"], async (t) => {
-  fakeDate()(TO_FULL_MINUTE_MS);
-  const old = theirs(TWO);
-  const limiter = limiterOf([two]);
-  const gets = [await serve(t, old), await serve(t, rateLimit({ limiter, policy: "api" }))];
+  stopDateAtFullMinute();
+  const original = expressRateLimit(TWO_A_MINUTE);
+  const limiter = limiterOf([twoAMinute]);
+  const apps = [await serve(t, original), await serve(t, rateLimit({ limiter, policy: "api" }))];
 
-  const [info, own] = await inTurn(gets, async (get) => JSON.parse(await (await get()).text()));
-  assert.equal(info.used, own.limit - own.remaining);
-  assert.equal(Date.parse(info.resetTime), Date.now() + own.resetAfterMs);
+  const [info, decision] = await inTurn(apps, async (get) =>
+    JSON.parse(await (await get()).text()),
+  );
+  assert.equal(info.used, decision.limit - decision.remaining);
+  assert.equal(Date.parse(info.resetTime), Date.now() + decision.resetAfterMs);
 
   const client = { ...ADA, key: "192.0.2.1" };
-  assert.equal((await old.getKey(client.key))!.totalHits, 1);
+  assert.equal((await original.getKey(client.key))!.totalHits, 1);
   assert.equal((await limiter.peek({ ...client, cost: 0 })).remaining, 1);
 
-  await Promise.all([old.resetKey(client.key), limiter.reset(client)]);
-  await assertBoth(gets, [200, 200, 200], [200, 200, 429]);
+  await Promise.all([original.resetKey(client.key), limiter.reset(client)]);
+  await assertBoth(apps, [200, 200, 200], [200, 200, 429]);
 });

@@ -1,4 +1,6 @@
-// The code of docs/recipes/notifications.md, on two nodes and through a stall of Redis.
+// Runs the code of docs/recipes/notifications.md. It sends a recipient at most three messages an hour. `notify`
+// postpones any further one, and `sendDigests` later sends all that wait as one message, "digest of a, b". No message
+// may be lost or sent twice, even if Redis stalls or the provider fails.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Limiter, type LimiterOptions } from "tidegate";
@@ -18,10 +20,28 @@ const CAP = 3;
 const TEXTS = ["a", "b", "c", "d", "e"];
 const RECIPIENTS = Array.from({ length: 100 }, (_, index) => `user:${index}`);
 
+/** Runs the recipe, with other values for some of its imports and constants. */
 function startNode(t: TestContext, replaced: Record<string, unknown>): Recipe {
   const node = loadRecipe<Recipe>("notifications", replaced);
   t.onTestFinished(() => node.limiter.close());
   return node;
+}
+
+/** Starts two nodes with one table of postponed messages. Records their messages, and who made each decision. */
+function startTwoNodes(t: TestContext, url: string) {
+  const inboxes = new Map(RECIPIENTS.map((to) => [to, [] as string[]]));
+  const sources = new Set<string>();
+  const shared = {
+    postponed: new Map(),
+    send: async (to: string, text: string) => inboxes.get(to)!.push(text),
+    redisStore: () => redisStore({ url }),
+    createLimiter: (options: LimiterOptions) =>
+      createLimiter({
+        ...options,
+        telemetry: { onWarning() {}, onDecision: ({ source }) => void sources.add(source) },
+      }),
+  };
+  return { nodes: [startNode(t, shared), startNode(t, shared)], inboxes, sources };
 }
 
 for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRedisCluster }))
@@ -32,19 +52,7 @@ for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRe
     const redis = await start();
     t.onTestFinished(() => redis.stop());
     const servers = "nodes" in redis ? redis.nodes : [redis];
-    const inboxes = new Map(RECIPIENTS.map((to) => [to, [] as string[]]));
-    const sources = new Set<string>();
-    const shared = {
-      postponed: new Map(),
-      send: async (to: string, text: string) => inboxes.get(to)!.push(text),
-      redisStore: () => redisStore({ url: redis.url }),
-      createLimiter: (options: LimiterOptions) =>
-        createLimiter({
-          ...options,
-          telemetry: { onWarning() {}, onDecision: ({ source }) => void sources.add(source) },
-        }),
-    };
-    const nodes = [startNode(t, shared), startNode(t, shared)];
+    const { nodes, inboxes, sources } = startTwoNodes(t, redis.url);
     const notifyAll = (text: string, index: number) =>
       RECIPIENTS.map((to) => nodes[index % 2]!.notify(to, text));
     const sendDigests = () => Promise.all(nodes.map((node) => node.sendDigests()));
@@ -61,7 +69,7 @@ for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRe
     await sendDigests();
     for (const [to, inbox] of inboxes) assert.ok(inbox.length <= CAP, `${to} got ${inbox}`);
 
-    // With a fresh cap, the postponed messages go out, in one digest each.
+    // With a fresh cap, the postponed messages go out, in one digest each. The second round must add nothing.
     for (const key of RECIPIENTS)
       await eventually(() => nodes[0]!.limiter.reset({ policy: "recipient", key }));
     await sendDigests();
@@ -75,6 +83,7 @@ for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRe
 test("a failed digest is sent again, and a message that arrives meanwhile is kept", async (t) => {
   const sent: string[] = [];
   const node = startNode(t, {
+    // Without a store, the limiter counts in memory.
     redisStore: () => undefined,
     console: { error() {} },
     postponed: new Map([["ada", ["a"]]]),
@@ -85,7 +94,7 @@ test("a failed digest is sent again, and a message that arrives meanwhile is kep
     },
   });
 
-  for (let run = 0; run < 4; run += 1) await node.sendDigests();
+  for (let round = 0; round < 4; round += 1) await node.sendDigests();
 
   assert.deepEqual(sent, ["digest of a", "digest of a", "digest of b"]);
 });

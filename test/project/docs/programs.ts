@@ -1,4 +1,5 @@
-// Joins the TypeScript and JavaScript blocks of pages to programs, and compiles them as an application would.
+// Joins the TypeScript and JavaScript blocks of a page into programs, and compiles them as an application would. A
+// program is padded with empty lines, so that the compiler's errors have the line numbers of the page.
 
 import { spawnSync } from "node:child_process";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -7,7 +8,7 @@ import type { CodeBlock } from "tidegate-test-support/code-blocks";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 export interface Program {
-  /** Begins with the path of the page. */
+  /** Such as "docs/calls.md/line-12.ts". A block can choose the last part with its flag "file". */
   readonly file: string;
   /** Each line has the same number as on the page. */
   code: string;
@@ -33,6 +34,7 @@ export function programsOf(page: string, blocks: readonly CodeBlock[]): Program[
     if (!["ts", "js"].includes(language) || isExempt(block)) continue;
 
     if (!("continued" in flags) || programs.length === 0) {
+      // A block that uses `require` is CommonJS.
       const extension = /= require\(/.test(code) ? `c${language}` : language;
       programs.push({ file: `${page}/${flags.file ?? `line-${line}.${extension}`}`, code: "" });
     }

@@ -29,6 +29,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
+const maxLineBytes = 64 << 20
+
 func main() {
 	address, node := os.Args[1], os.Args[2]
 	authorities := x509.NewCertPool()
@@ -48,13 +50,14 @@ func main() {
 	fmt.Println("listening")
 
 	lines := bufio.NewScanner(os.Stdin)
-	lines.Buffer(nil, 1<<26)
+	lines.Buffer(nil, maxLineBytes)
 	for version := 1; lines.Scan(); version++ {
 		resources := map[resource.Type][]types.Resource{resource.RateLimitConfigType: resourcesIn(lines.Bytes())}
 		check(snapshots.SetSnapshot(context.Background(), node, must(cache.NewSnapshot(strconv.Itoa(version), resources))))
 	}
 }
 
+// resourcesIn parses a line of input. For null, it returns a resource of the wrong type, which a client must reject.
 func resourcesIn(line []byte) (resources []types.Resource) {
 	var messages []json.RawMessage
 	check(json.Unmarshal(line, &messages))
@@ -69,6 +72,7 @@ func resourcesIn(line []byte) (resources []types.Resource) {
 	return resources
 }
 
+// printAnswer reports a client's verdict. In xDS, that is part of its next request; the first request has no nonce.
 func printAnswer(_ context.Context, _ int64, request *discovery.DiscoveryRequest) error {
 	if request.ErrorDetail != nil {
 		fmt.Println("rejected", request.ErrorDetail.Message)
