@@ -1,5 +1,10 @@
-// The rules of tidegate/ai, through its fetch and a provider that each test writes. A call that must never reach the
-// provider has `assert.fail` in its place.
+// limitModelFetch() reserves an estimate of a model call's cost from its budgets, which are keys of policies. When the
+// response ends, it settles the usage that the provider has reported; without a report, the estimate stays.
+//
+// In each test, `call(provider, body)` sends a request through that fetch, and `inUse()` returns the units taken, by
+// limit. A call that must never reach the provider has `assert.fail` in its place. usage(input, output) is a provider's
+// report. Each budget gets one unit back in an hour, and a call holds a permit of the limit "streams" for 30 s at a
+// time.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";
@@ -11,7 +16,8 @@ import { describe, it, type TestContext } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import {
   CHAT,
-  open,
+  DEFAULT_OUTPUT_TOKENS,
+  open as openStream,
   policies,
   said,
   setUp,
@@ -20,6 +26,14 @@ import {
   USER,
   usage,
 } from "../../../packages/tidegate/test/outgoing/ai/support.ts";
+
+/** The limits of the shared `policies`: of most keys, of the plan "free", and of the key "small". */
+const DEFAULT_LIMIT = 500_000;
+const FREE_LIMIT = 50;
+const SMALL_LIMIT = 40;
+const HOUR_MS = 3_600_000;
+/** What is surely left of an hour's pause on the real clock, however slow the machine is. */
+const MOST_OF_AN_HOUR_MS = 3_000_000;
 
 const access = {
   callers: {},
@@ -34,12 +48,12 @@ const LIMITERS: Record<string, (t: TestContext) => Promise<Limiter>> = {
 for (const [name, create] of Object.entries(LIMITERS)) {
   describe(`with ${name}`, () => {
     for (const { budgets, limit } of [
-      { budgets: { ...USER, plan: "free" }, limit: 50 },
-      { budgets: { ...USER, key: "small" }, limit: 40 },
+      { budgets: { ...USER, plan: "free" }, limit: FREE_LIMIT },
+      { budgets: { ...USER, key: "small" }, limit: SMALL_LIMIT },
     ] as const) {
       it(`allows an unused key whose limit of ${limit} is below the estimate`, async (t) => {
         const { call, inUse } = setUp(t, { limiter: await create(t), budgets });
-        const { answer, write, writer } = open();
+        const { answer, write, writer } = openStream();
 
         const first = await call(answer, { max_tokens: 64_000 });
         assert.equal((await inUse(budgets.key)).output, limit);
@@ -52,6 +66,7 @@ for (const [name, create] of Object.entries(LIMITERS)) {
 
     it("rejects a model without a price if a budget counts money", async (t) => {
       const { call, reports } = setUp(t, { limiter: await create(t) });
+      // Only the model "m" has a price. Every object inherits "constructor", which must not pass for one.
       const response = await call(assert.fail, { model: "constructor" });
       assert.equal(response.status, 400);
       assert.deepEqual(reports, ["TIDEGATE_NO_PRICE"]);
@@ -62,7 +77,7 @@ for (const [name, create] of Object.entries(LIMITERS)) {
       const budgets = { policy: "org", key: "paying" };
       const { call, limiter } = setUp(t, { limiter: await create(t), budgets });
       assert.equal((await call(assert.fail, { model: "other" })).status, 400);
-      assert.equal((await limiter.peek({ ...budgets, cost: 0 })).remaining, 500_000);
+      assert.equal((await limiter.peek({ ...budgets, cost: 0 })).remaining, DEFAULT_LIMIT);
     });
 
     for (const [name, body] of [
@@ -77,11 +92,13 @@ for (const [name, create] of Object.entries(LIMITERS)) {
           countTokens: ({ length }) => length,
         });
 
-        const response = await call(open().answer, body);
+        const response = await call(openStream().answer, body);
         await response.body!.cancel();
 
-        // The key "small" has a limit of 40.
-        assert.equal((await limiter.peek({ ...org, cost: 0 })).remaining, 500_000 - 40);
+        assert.equal(
+          (await limiter.peek({ ...org, cost: 0 })).remaining,
+          DEFAULT_LIMIT - SMALL_LIMIT,
+        );
       });
     }
 
@@ -107,13 +124,13 @@ it("missing usage puts no key in debt for its estimate", async (t) => {
   await response.text();
 
   const status = await limiter.peek({ ...USER, key: "small", cost: { output: 1 } });
-  assert.equal(status.retryAfterMs, 3_600_000);
+  assert.equal(status.retryAfterMs, HOUR_MS, "the time for one unit to return");
   assert.deepEqual(reports, ["TIDEGATE_NO_USAGE"]);
 });
 
 it("a huge estimate of the input does not hide the output from its limit", async (t) => {
   const { call, limiter } = setUp(t, { countTokens: () => 1e9 });
-  await limiter.check({ ...USER, cost: { output: 500_000 } });
+  await limiter.check({ ...USER, cost: { output: DEFAULT_LIMIT } });
   assert.equal((await call(assert.fail, { max_tokens: 1 })).status, 429);
 });
 
@@ -123,12 +140,12 @@ it("a shadow policy does not lower the estimate of others", async (t) => {
   const response = await call(() => streamed(""));
   await response.text();
 
-  assert.equal((await inUse()).output, 4_096, "the default estimate");
+  assert.equal((await inUse()).output, DEFAULT_OUTPUT_TOKENS);
 });
 
 it("trap 41: a stream without usage is reported, also if the client leaves at its last mark", async (t) => {
   const { call, inUse, reports } = setUp(t);
-  const { answer, write } = open();
+  const { answer, write } = openStream();
   const reader = (await call(answer, { max_tokens: 20 })).body!.getReader();
 
   await Promise.all([write("data: [DONE]\n\n"), reader.read()]);
@@ -140,9 +157,10 @@ it("trap 41: a stream without usage is reported, also if the client leaves at it
 
 it("a long stream keeps its permit, and is settled", async (t) => {
   const { call, inUse, timer, reports } = setUp(t);
-  const { answer, write, writer } = open();
+  const { answer, write, writer } = openStream();
   const response = await call(answer);
 
+  // Twenty times the ttl of the permit.
   await timer.advanceMs(600_000);
   assert.equal((await inUse()).streams, 1);
 
@@ -155,11 +173,13 @@ it("a long stream keeps its permit, and is settled", async (t) => {
 
 it("an unread response is read ahead only so far, and then ended", async (t) => {
   const { call, inUse } = setUp(t, { readTimeout: "5ms" });
+  const chunkBytes = 65_536;
+  const maxReadAheadBytes = 2 ** 20;
   let bytes = 0;
   const cancelled = Promise.withResolvers();
   const pull = (output: ReadableStreamDefaultController) => {
-    bytes += 65_536;
-    output.enqueue(Buffer.alloc(65_536, "\n"));
+    bytes += chunkBytes;
+    output.enqueue(Buffer.alloc(chunkBytes, "\n"));
   };
 
   const response = await call(() =>
@@ -167,14 +187,14 @@ it("an unread response is read ahead only so far, and then ended", async (t) => 
   );
   await cancelled.promise;
 
-  assert.ok(bytes <= 2 ** 20 + 2 * 65_536, `${bytes}`);
+  assert.ok(bytes <= maxReadAheadBytes + 2 * chunkBytes, `${bytes}`);
   await eventually(async () => assert.equal((await inUse()).streams, 0));
   await assert.rejects(response.text(), /readTimeout/);
 });
 
 it("the chunks before a broken connection reach a late reader", async (t) => {
   const { call, timer } = setUp(t);
-  const { answer, write, writer } = open();
+  const { answer, write, writer } = openStream();
   const reader = (await call(answer)).body!.getReader();
 
   await write("a");
@@ -191,6 +211,8 @@ it("with maxWait, calls wait for the time that the provider's 429 states", async
     () =>
       new Response("", { status: 429, headers: { "retry-after-ms": "3000", "retry-after": "9" } }),
   );
+
+  // The header in milliseconds wins, so both calls wait for 3 s. One of them gives up just before.
   let isSent = false;
   const abort = new AbortController();
   const waiting = call(() => {
@@ -218,28 +240,30 @@ it("the provider's 429 pauses other processes too", async (t) => {
 
   assert.equal(status, 429);
   assert.equal(headers.get("x-should-retry"), "false");
-  assert.ok(Number(headers.get("retry-after-ms")) > 3_000_000);
+  assert.ok(Number(headers.get("retry-after-ms")) > MOST_OF_AN_HOUR_MS);
 });
 
 it("the provider's 429 may state a date", async (t) => {
   const { call } = setUp(t, { budgets: [], provider: USER });
-  const date = new Date(Date.now() + 3_600_000).toUTCString();
+  const date = new Date(Date.now() + HOUR_MS).toUTCString();
   await call(() => new Response("", { status: 429, headers: { "retry-after": date } }));
 
   const { headers } = await call(assert.fail);
 
-  assert.ok(Number(headers.get("retry-after-ms")) > 3_000_000);
+  assert.ok(Number(headers.get("retry-after-ms")) > MOST_OF_AN_HOUR_MS);
 });
 
 it("a failed or lost settlement is reported, and the call succeeds", async (t) => {
   const { call, limiter, reports } = setUp(t);
   const { settle } = limiter;
 
-  for (const broken of [
-    () => Promise.reject(new Error("closed")),
-    (held: never) => settle(held).then(() => settle({ ...(held as object), id: "lost" } as never)),
-  ]) {
-    limiter.settle = broken;
+  const failToSettle = () => Promise.reject(new Error("closed"));
+  // It releases the real reservation, but returns the answer for one that the limiter does not know.
+  const settleUnknown = (held: never) =>
+    settle(held).then(() => settle({ ...(held as object), id: "lost" } as never));
+
+  for (const brokenSettle of [failToSettle, settleUnknown]) {
+    limiter.settle = brokenSettle;
     const response = await call(() => Response.json(usage(5, 5)));
     assert.deepEqual(await response.json(), usage(5, 5));
   }
@@ -253,6 +277,7 @@ it("in an outage, onStoreFailure decides", async (t) => {
     { onServiceFailure: "local", status: 200 },
   ] as const) {
     const options = {
+      // Nothing listens on this port.
       url: "http://127.0.0.1:1",
       initialPolicies: policies,
       onServiceFailure,
@@ -308,16 +333,20 @@ it("a Request is counted and sent unchanged; other URLs pass", async (t) => {
   });
   const init = { method: "POST", headers: { user: "bob" }, body: '{ "model": "m" }' };
 
+  // Two model calls, which are counted.
   await (await send(new Request(`http://model.test${CHAT}`, init))).text();
   await (await send(`http://model.test${CHAT}`, { ...init, body: Buffer.from(init.body) })).text();
+
+  // Two calls that cost nothing.
   await send("http://model.test/v1/models");
   await send("http://model.test/v1/messages/count_tokens", init);
   assert.deepEqual(reports, []);
 
+  // A call whose cost is unknown passes with a warning. A model call that cannot be read is not sent.
   await send("http://model.test/v1/images/generations", init);
   assert.equal((await send(`http://model.test${CHAT}`, { ...init, body: "[]" })).status, 400);
   assert.deepEqual(sent, [init.body, init.body, "", init.body, init.body]);
-  assert.equal((await inUse("bob")).output, 6);
+  assert.equal((await inUse("bob")).output, 2 * 3);
   assert.deepEqual(reports, ["TIDEGATE_NOT_COUNTED"]);
 });
 
@@ -356,42 +385,65 @@ it("names a limit whose unit no model call has, at the start or at the first cal
   assert.match(String(errors), message);
 });
 
+const DEFAULT_MAX_TOKENS = 20;
+/** The set-up counts 7 tokens for each piece of text. */
+const TOKENS_PER_WORD = 7;
+
+const streamArbitrary = fc.record({
+  max: fc.option(fc.integer({ min: 70, max: 500 }), { nil: undefined }),
+  words: fc.nat(10),
+  // Some servers report a usage without the count of the output.
+  report: fc.constantFrom("whole", "input", "none"),
+  ending: fc.constantFrom("close", "break", "cancel", "abort", "unread"),
+});
+
+interface DrawnStream {
+  readonly max: number | undefined;
+  readonly words: number;
+  readonly report: string;
+  readonly ending: string;
+}
+
+function lastEventOf({ words, report }: DrawnStream): object {
+  if (report === "whole") return usage(5, TOKENS_PER_WORD * words);
+  return report === "input" ? { choices: [], usage: { prompt_tokens: 5 } } : {};
+}
+
+/** Makes a call whose provider streams the words and its report, and ends it as drawn. */
+async function streamAndEnd({ call, timer }: ReturnType<typeof setUp>, stream: DrawnStream) {
+  const { max, words, ending } = stream;
+  const { answer, write, writer } = openStream();
+  const abort = new AbortController();
+  const response = await call(answer, { max_tokens: max }, CHAT, abort.signal);
+  await write(sse(...Array(words).fill(said("a")), lastEventOf(stream)));
+  await timer.advanceMs(0);
+
+  if (ending === "cancel") return response.body!.cancel().then(() => abort.abort());
+
+  if (ending === "abort") abort.abort();
+  else if (ending === "break") await writer.abort();
+  else await writer.close();
+  if (ending !== "unread") await response.text().catch(() => undefined);
+}
+
+/** Without a report of the output, the estimate stays, unless the text that was seen is longer. */
+function expectedOutputOf({ max = DEFAULT_MAX_TOKENS, words, report }: DrawnStream): number {
+  const streamedTokens = TOKENS_PER_WORD * words;
+  return report === "whole" ? streamedTokens : Math.max(streamedTokens, max);
+}
+
 it("after any mix of endings, no permit stays, and the charge is at least the known usage", async (t) => {
-  const callArbitrary = fc.record({
-    max: fc.option(fc.integer({ min: 70, max: 500 }), { nil: undefined }),
-    words: fc.nat(10),
-    // Some servers report a usage without the count of the output.
-    report: fc.constantFrom("whole", "input", "none"),
-    ending: fc.constantFrom("close", "break", "cancel", "abort", "unread"),
-  });
-  const property = fc.property(fc.array(callArbitrary, { maxLength: 5 }), async (calls) => {
-    const { call, inUse, reports, timer } = setUp(t, { defaultOutputTokens: 20, onWarning() {} });
-    const run = async ({ max, words, report, ending }: (typeof calls)[number]) => {
-      const { answer, write, writer } = open();
-      const abort = new AbortController();
-      const response = await call(answer, { max_tokens: max }, CHAT, abort.signal);
-      const input = { choices: [], usage: { prompt_tokens: 5 } };
-      const last = { whole: usage(5, 7 * words), input, none: {} }[report];
-      await write(sse(...Array(words).fill(said("a")), last));
-      await timer.advanceMs(0);
+  const property = fc.property(fc.array(streamArbitrary, { maxLength: 5 }), async (streams) => {
+    const fixture = setUp(t, { defaultOutputTokens: DEFAULT_MAX_TOKENS, onWarning() {} });
 
-      if (ending === "cancel") return response.body!.cancel().then(() => abort.abort());
-      if (ending === "abort") abort.abort();
-      else await (ending === "break" ? writer.abort() : writer.close());
-      if (ending !== "unread") await response.text().catch(() => undefined);
-    };
+    await Promise.all(streams.map((stream) => streamAndEnd(fixture, stream)));
+    await fixture.timer.advanceMs(0);
 
-    await Promise.all(calls.map(run));
-    await timer.advanceMs(0);
-
-    const output = calls.reduce(
-      (sum, { max = 20, words, report }) => sum + Math.max(7 * words, report === "whole" ? 0 : max),
-      0,
-    );
-    const used = await inUse();
+    const expectedOutput = streams.reduce((sum, stream) => sum + expectedOutputOf(stream), 0);
+    const used = await fixture.inUse();
     assert.equal(used.streams, 0);
-    assert.equal(used.output, output);
-    assert.deepEqual(reports, []);
+    assert.equal(used.output, expectedOutput);
+    assert.deepEqual(fixture.reports, []);
   });
   await fc.assert(property, { numRuns: sized(300) });
 });

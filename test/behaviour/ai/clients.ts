@@ -1,4 +1,6 @@
-// The real clients, each with one way to ask and one to stream. The compiler checks here that they accept the adapters.
+// The real SDKs of OpenAI, Anthropic and Vercel behind one interface, so that a test can run with each. Given a budget,
+// a client gets its adapter from tidegate/ai. This file also lets the compiler check that the SDKs accept those
+// adapters.
 
 import { once } from "node:events";
 import type { Server } from "node:http";
@@ -16,21 +18,25 @@ import {
 } from "tidegate/ai";
 import type { Scope } from "tidegate-test-support/suite-scope";
 
+/** The longest answer that each request allows. */
 export const MAX_TOKENS = 100;
 const apiKey = "key-of-ada";
 export const model = "small";
 
+// The AI SDK would print its warnings to the console.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
 
 export interface Client {
+  /** Returns the text of the whole answer. */
   ask(prompt: string): Promise<string | null | undefined>;
+  /** Yields the pieces of the text. An event without text may yield nothing, or an empty value. */
   stream(prompt: string, signal: AbortSignal): AsyncIterable<string | null | undefined>;
 }
 
 /** Without a budget, the client is a plain one, as in front of a gateway. */
 export type Connect = (url: string, budget?: BudgetOptions, maxRetries?: number) => Client;
 
-const openAi = (url: string, budget: BudgetOptions | undefined, maxRetries = 0) =>
+const createOpenAiClient = (url: string, budget: BudgetOptions | undefined, maxRetries = 0) =>
   new OpenAI({
     apiKey,
     baseURL: `${url}/v1`,
@@ -39,33 +45,37 @@ const openAi = (url: string, budget: BudgetOptions | undefined, maxRetries = 0) 
     fetch: budget && limitModelFetch(budget),
   });
 
-/** Connects to OpenAI's chat API. `fields` go into every request, and `ofStreams` only into those for a stream. */
+/** Connects to OpenAI's chat API. `fields` go into every request, and `streamFields` only into those for a stream. */
 export const chatWith =
-  (fields: object, ofStreams: object): Connect =>
+  (fields: object, streamFields: object): Connect =>
   (url, budget, maxRetries) => {
-    const { completions } = openAi(url, budget, maxRetries).chat;
-    const body = (content: string) => ({
+    const { completions } = createOpenAiClient(url, budget, maxRetries).chat;
+    const requestOf = (content: string) => ({
       model,
       ...fields,
       messages: [{ role: "user" as const, content }],
     });
     return {
-      ask: async (prompt) => (await completions.create(body(prompt))).choices[0]?.message.content,
+      ask: async (prompt) =>
+        (await completions.create(requestOf(prompt))).choices[0]?.message.content,
       async *stream(prompt, signal) {
-        const request = { ...body(prompt), stream: true as const, ...ofStreams };
+        const request = { ...requestOf(prompt), stream: true as const, ...streamFields };
         const chunks = await completions.create(request, { signal });
         for await (const chunk of chunks) yield chunk.choices[0]?.delta.content;
       },
     };
   };
 
-const responses: Connect = (url, budget, maxRetries) => {
-  const client = openAi(url, budget, maxRetries);
-  const body = (input: string) => ({ model, max_output_tokens: MAX_TOKENS, input });
+const connectToResponses: Connect = (url, budget, maxRetries) => {
+  const client = createOpenAiClient(url, budget, maxRetries);
+  const requestOf = (input: string) => ({ model, max_output_tokens: MAX_TOKENS, input });
   return {
-    ask: async (prompt) => (await client.responses.create(body(prompt))).output_text,
+    ask: async (prompt) => (await client.responses.create(requestOf(prompt))).output_text,
     async *stream(prompt, signal) {
-      const events = await client.responses.create({ ...body(prompt), stream: true }, { signal });
+      const events = await client.responses.create(
+        { ...requestOf(prompt), stream: true },
+        { signal },
+      );
       for await (const event of events) {
         if (event.type === "response.output_text.delta") yield event.delta;
       }
@@ -73,25 +83,28 @@ const responses: Connect = (url, budget, maxRetries) => {
   };
 };
 
-const messages: Connect = (baseURL, budget, maxRetries = 0) => {
+const connectToAnthropic: Connect = (baseURL, budget, maxRetries = 0) => {
   const client = new Anthropic({
     apiKey,
     baseURL,
     maxRetries,
     middleware: budget ? [limitAnthropic(budget)] : [],
   });
-  const body = (content: string) => ({
+  const requestOf = (content: string) => ({
     model,
     max_tokens: MAX_TOKENS,
     messages: [{ role: "user" as const, content }],
   });
   return {
     async ask(prompt) {
-      const [block] = (await client.messages.create(body(prompt))).content;
+      const [block] = (await client.messages.create(requestOf(prompt))).content;
       return block?.type === "text" ? block.text : undefined;
     },
     async *stream(prompt, signal) {
-      const events = await client.messages.create({ ...body(prompt), stream: true }, { signal });
+      const events = await client.messages.create(
+        { ...requestOf(prompt), stream: true },
+        { signal },
+      );
       for await (const event of events) {
         if (event.type === "content_block_delta" && event.delta.type === "text_delta") {
           yield event.delta.text;
@@ -128,8 +141,8 @@ export const CLIENTS = {
     { max_completion_tokens: MAX_TOKENS },
     { stream_options: { include_usage: true } },
   ),
-  "OpenAI, responses": responses,
-  Anthropic: messages,
+  "OpenAI, responses": connectToResponses,
+  Anthropic: connectToAnthropic,
   "AI SDK, chat": aiSdk((settings) => createOpenAI(settings).chat(model)),
   "AI SDK, responses": aiSdk((settings) => createOpenAI(settings).responses(model)),
   "AI SDK, Anthropic": aiSdk((settings) => createAnthropic(settings)(model)),

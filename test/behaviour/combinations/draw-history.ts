@@ -1,5 +1,8 @@
-// Random histories: calls, changes of policies, peeks and pauses. A history depends only on its seed and its
-// coordination, never on an answer.
+// Draws the histories that run-history.ts runs. A history has two policies, "api" and "web", and a list of steps:
+// calls, changes of policies, peeks and pauses. It depends only on its seed and its coordination, never on an answer.
+//
+// Recorded seeds depend on the order of the draws, so do not add, remove or reorder one. A value that is repeated in
+// the list of a pick() is that much more likely.
 
 import type {
   CheckRequest,
@@ -30,6 +33,7 @@ const FRONTEND_CHOICES = 60;
 export type Request = CheckRequest & { readonly policy: string };
 export type Policies = Readonly<Record<string, PolicyOptions>>;
 
+/** A call that takes units. */
 export type Ask =
   /** `obeys`: after a denial, the caller waits as told and asks again. */
   | {
@@ -71,24 +75,11 @@ export interface History {
 
 export function drawHistory(seed: number, coordination: CoordinationName): History {
   const random = createSeededRandom(seed);
-  const changesRules = random.below(4) === 0;
-  const hasBlockFor = random.below(4) === 0 && ["local", "central"].includes(coordination);
-  const hasUnits = random.below(3) > 0;
-  const features: Features = {
-    random,
-    coordination,
-    changesRules,
-    hasUnits,
-    hasBlockFor,
-    // The model cannot tell if `schedule` has started a block before it met a queue.
-    hasQueue: !hasBlockFor && random.below(2) === 0,
-    hasShadow: random.below(4) === 0,
-    hasThrottle: changesRules && random.below(3) > 0,
-  };
+  const features = drawFeatures(random, coordination);
   // This draw has no other effect than that the seeds of failed-seeds.json keep their histories.
   random.below(3);
 
-  const drawer = new Drawer(features);
+  const drawer = new ActionDrawer(features);
   const policies = { ...drawer.policies };
   const steps = Array.from({ length: STEPS }, () => ({
     ...drawer.next(),
@@ -99,7 +90,24 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   for (const policy of Object.keys(policies)) {
     for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, frontend: 0 });
   }
-  return { policies, steps, isExact: !changesRules };
+  return { policies, steps, isExact: !features.changesRules };
+}
+
+function drawFeatures(random: SeededRandom, coordination: CoordinationName): Features {
+  const changesRules = oneIn({ random }, 4);
+  const hasBlockFor = oneIn({ random }, 4) && ["local", "central"].includes(coordination);
+  const hasUnits = !oneIn({ random }, 3);
+  return {
+    random,
+    coordination,
+    changesRules,
+    hasUnits,
+    hasBlockFor,
+    // The model cannot tell if `schedule` has started a block before it met a queue.
+    hasQueue: !hasBlockFor && oneIn({ random }, 2),
+    hasShadow: oneIn({ random }, 4),
+    hasThrottle: changesRules && !oneIn({ random }, 3),
+  };
 }
 
 /** Checks and lists of plain policies, which histories with features hardly ever have. */
@@ -112,7 +120,7 @@ export function drawPlainHistory(seed: number, coordination: CoordinationName): 
   const steps = Array.from({ length: STEPS }, () => drawPlainAction(random));
   return {
     policies,
-    steps: steps.map((one) => ({ ...one, frontend: random.below(FRONTEND_CHOICES) })),
+    steps: steps.map((action) => ({ ...action, frontend: random.below(FRONTEND_CHOICES) })),
     isExact: true,
   };
 }
@@ -131,7 +139,7 @@ function drawPlainAction(random: SeededRandom): Action {
 }
 
 /** Draws the actions of one history, and keeps track of the policies and the time that they lead to. */
-class Drawer {
+class ActionDrawer {
   readonly policies: Record<string, PolicyOptions>;
   readonly #features: Features;
   /** By policy, the lists of limits that a request may bring along. */
@@ -143,25 +151,32 @@ class Drawer {
 
   constructor(features: Features) {
     this.#features = features;
-    const each = <Value>(draw: (name: string) => Value) => ({ api: draw("api"), web: draw("web") });
-    this.policies = each((name) => drawPolicy(features, name, START_MS));
-    this.#ownLimits = each((name) => [0, 1].map(() => drawLimits(features, name)));
+    const forEachPolicy = <Value>(draw: (name: string) => Value) => ({
+      api: draw("api"),
+      web: draw("web"),
+    });
+    this.policies = forEachPolicy((name) => drawPolicy(features, name, START_MS));
+    this.#ownLimits = forEachPolicy((name) => [0, 1].map(() => drawLimits(features, name)));
   }
 
   next(): Action {
     const { random, coordination } = this.#features;
     const back = random.pick([0, 0, 0, 1, 2]);
-    const used = () => (oneIn(this.#features, 4) ? undefined : this.#cost());
+    const used = () => (this.#oneIn(4) ? undefined : this.#cost());
     const canBlock = coordination !== "hybrid" && coordination !== "gossip";
     const choices: [weight: number, draw: () => Action][] = [
+      // Calls that take units
       [12, () => this.#ask("check")],
       [2, () => this.#charge()],
       [6, () => this.#ask("reserve")],
       [2, () => ({ kind: "schedule", requests: this.#requests(), used: used() })],
-      [6, () => ({ kind: "settle", back, used: used(), isLost: oneIn(this.#features, 4) })],
+      // Calls on an earlier one
+      [6, () => ({ kind: "settle", back, used: used(), isLost: this.#oneIn(4) })],
       [3, () => ({ kind: random.pick(["extend", "repeat"] as const), back })],
+      // Reads
       [8, () => ({ kind: "peek", request: this.#request() })],
       [1, () => ({ kind: "check nothing", request: { ...this.#request(), cost: 0 } })],
+      // Changes of a key, the policies and the time
       [1, () => ({ kind: "refund", request: this.#request() })],
       [1, () => ({ kind: "reset", request: this.#key() })],
       [canBlock ? 1 : 0, () => ({ kind: "block", request: this.#key() })],
@@ -174,10 +189,14 @@ class Drawer {
     return drawAction();
   }
 
+  #oneIn(count: number): boolean {
+    return oneIn(this.#features, count);
+  }
+
   #ask(kind: "check" | "reserve"): Action {
-    const id = oneIn(this.#features, 4) ? { id: `id-${this.#ids++}` } : {};
+    const id = this.#oneIn(4) ? { id: `id-${this.#ids++}` } : {};
     const requests = this.#requests();
-    return { kind, requests, obeys: oneIn(this.#features, 3), ...id };
+    return { kind, requests, obeys: this.#oneIn(3), ...id };
   }
 
   #charge(): Action {
@@ -192,6 +211,7 @@ class Drawer {
     return { kind: "pause", ms };
   }
 
+  /** A "change" is always undone by the next change of policies. */
   #change(): Change {
     const features = this.#features;
     const change = this.#undo ?? this.#newChange(features.random.pick(["api", "api", "web"]));
@@ -202,6 +222,7 @@ class Drawer {
     return change;
   }
 
+  /** Draws a whole policy from the file, new limits through the admin API, or one override. */
   #newChange(policy: string): Change {
     const features = this.#features;
     const before = this.policies[policy]!;
@@ -211,6 +232,12 @@ class Drawer {
       return { kind: "change", policy, options: { ...options, overrides: before.overrides! } };
     }
 
+    return this.#overrideChange(policy);
+  }
+
+  #overrideChange(policy: string): Change {
+    const features = this.#features;
+    const before = this.policies[policy]!;
     const override = drawOverride(features, policy, features.random.pick(KEYS), this.#nowMs);
     const others = before.overrides!.filter(({ key }) => key !== override.key);
     const next = { ...before, overrides: [...others, override] };
@@ -231,11 +258,14 @@ class Drawer {
     const requests: Request[] = [];
     const count = this.#features.random.pick([1, 1, 1, 2, 3]);
     while (requests.length < count) {
-      let one = this.#request();
+      let request = this.#request();
       // A list across slots cannot give back a slot in a queue.
-      if (hasQueue && coordination === "central") one = { ...one, key: (requests[0] ?? one).key };
-      const same = requests.find(({ policy, key }) => policy === one.policy && key === one.key);
-      requests.push({ ...(same ?? one), cost: one.cost! });
+      if (hasQueue && coordination === "central")
+        request = { ...request, key: (requests[0] ?? request).key };
+      const earlierForKey = requests.find(
+        ({ policy, key }) => policy === request.policy && key === request.key,
+      );
+      requests.push({ ...(earlierForKey ?? request), cost: request.cost! });
     }
     return requests;
   }
@@ -245,28 +275,29 @@ class Drawer {
     return { policy: random.pick(["api", "api", "web"]), key: random.pick(["ann", ...KEYS]) };
   }
 
+  /** Half of the requests choose their limits: by a plan, by a list, or as CL.THROTTLE does. Gossip allows none. */
   #request(): Request {
     const { random, coordination, hasThrottle } = this.#features;
     const request = { ...this.#key(), cost: this.#cost() };
-    if (coordination === "gossip" || oneIn(this.#features, 2)) return request;
+    if (coordination === "gossip" || this.#oneIn(2)) return request;
 
     const { policy } = request;
-    if (hasThrottle && oneIn(this.#features, 2)) {
+    if (hasThrottle && this.#oneIn(2)) {
       return {
         ...request,
         cost: random.pick([1, 1, 2, 0]),
         limits: drawThrottle(this.#features, policy),
       };
     }
-    return oneIn(this.#features, 3)
+    return this.#oneIn(3)
       ? { ...request, limits: random.pick(this.#ownLimits[policy]!) }
       : { ...request, plan: random.pick(Object.keys(this.policies[policy]!.plans!)) };
   }
 
   #cost(): Cost {
     const { random, hasUnits } = this.#features;
-    if (!hasUnits || oneIn(this.#features, 4)) return random.pick([1, 1, 1, 1, 2, 2, 3, 0, 7]);
+    if (!hasUnits || this.#oneIn(4)) return random.pick([1, 1, 1, 1, 2, 2, 3, 0, 7]);
     const tokens = random.between(0, 25);
-    return oneIn(this.#features, 3) ? { tokens } : { tokens, cents: random.between(0, 20) };
+    return this.#oneIn(3) ? { tokens } : { tokens, cents: random.between(0, 20) };
   }
 }

@@ -1,5 +1,8 @@
-// Random policies in which features meet. The names of their limits are few, so that plans, overrides and reloads
-// share counts.
+// Draws random policies in which features meet: plans, overrides, units, soft limits, shadow mode and blocks. Limits
+// take their names from a short table, so that plans, overrides and reloads often share a count.
+//
+// The service uses the policy "web" for its proxies, and "api" for the Redis command CL.THROTTLE, so each has
+// restrictions of its own. Recorded seeds depend on the order of the draws.
 
 import type { CoordinationName, Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
@@ -20,7 +23,7 @@ export interface Features {
   readonly hasThrottle: boolean;
 }
 
-/** No unit of "daily", "queue", "month" or "money" returns during a history. */
+/** By name, a limit of a given size. No unit of "daily", "queue", "month" or "money" returns during a history. */
 const LIMITS = {
   burst: (limit) => ({ algorithm: "fixed-window", limit, window: "10s" }),
   daily: (size) => ({ algorithm: "token-bucket", capacity: 3 * size, refill: "1/d" }),
@@ -42,10 +45,10 @@ const LIMITS = {
   money: (size) => ({ algorithm: "sliding-window", limit: 20 * size, window: "1d", unit: "cents" }),
 } satisfies Record<string, (size: number) => Limit>;
 
-type Name = keyof typeof LIMITS;
+type LimitName = keyof typeof LIMITS;
 
 /** With `changesRules`, a name sometimes stands for this rule instead. */
-const OTHER_RULES: Partial<Record<Name, (size: number) => Limit>> = {
+const OTHER_RULES: Partial<Record<LimitName, (size: number) => Limit>> = {
   burst: (capacity) => ({ algorithm: "token-bucket", capacity, refill: "1/s" }),
   daily: LIMITS.burst,
   month: LIMITS.tokens,
@@ -55,16 +58,24 @@ const OTHER_RULES: Partial<Record<Name, (size: number) => Limit>> = {
 export const oneIn = ({ random }: Pick<Features, "random">, count: number) =>
   random.below(count) === 0;
 
+function allowedLimitNames(features: Features, policy: string): LimitName[] {
+  const names: LimitName[] = ["burst", "daily"];
+  if (features.coordination !== "gossip") {
+    names.push("log");
+    // A proxy cannot use a policy with permits or a queue.
+    const isForProxy = policy === "web";
+    if (!isForProxy) names.push("jobs");
+    if (!isForProxy && features.hasQueue) names.push("queue");
+  }
+  if (features.hasUnits) names.push("tokens", "month", "money");
+  return names;
+}
+
 /** Draws one to three limits with different names, of those that the features allow. */
 export function drawLimits(features: Features, policy: string): Limit[] {
   const { random, coordination, changesRules } = features;
   const isGossip = coordination === "gossip";
-  const names: Name[] = ["burst", "daily"];
-  if (!isGossip) names.push("log");
-  // A proxy cannot use a policy with permits or a queue.
-  if (!isGossip && policy !== "web") names.push("jobs");
-  if (!isGossip && policy !== "web" && features.hasQueue) names.push("queue");
-  if (features.hasUnits) names.push("tokens", "month", "money");
+  const names = allowedLimitNames(features, policy);
 
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
   return Array.from(new Set(drawn), (name) => {
@@ -88,7 +99,7 @@ export function drawThrottle({ random }: Features, policy: string): Limit[] {
   ];
 }
 
-/** @param nowMs about the time at which the override begins. */
+/** Draws an override. One in three ends within 20 s of `nowMs`, which is about the time at which it begins. */
 export function drawOverride(
   features: Features,
   policy: string,
@@ -113,18 +124,18 @@ export function drawOverride(
 
 export function drawPolicy(features: Features, name: string, nowMs: number): PolicyOptions {
   const { random, hasUnits } = features;
-  const all: Name[] = hasUnits ? ["daily", "month", "money"] : ["daily"];
+  const namesForAllUnits: LimitName[] = hasUnits ? ["daily", "month", "money"] : ["daily"];
   const overrideKeys = ["ann", "b*", "*"].filter(() => oneIn(features, 7));
   const limits = drawLimits(features, name);
   // Thresholds must draw no number, or the seeds of failed-seeds.json would get other histories.
   const quotas = limits.filter(({ algorithm }) => /window|log/.test(algorithm));
   const policy = {
     limits,
-    thresholds: Object.fromEntries(quotas.map((one) => [one.name, [0.5, 1]])),
+    thresholds: Object.fromEntries(quotas.map((quota) => [quota.name, [0.5, 1]])),
     plans: {
       pro: drawLimits(features, name),
-      // `block` and `reset` reach the units that the policy names.
-      all: all.map((one) => ({ ...LIMITS[one](9), name: one })),
+      // `block` and `reset` reach only the units that the policy names, so this plan names every one.
+      all: namesForAllUnits.map((limitName) => ({ ...LIMITS[limitName](9), name: limitName })),
       ...(oneIn(features, 2) && { trial: drawLimits(features, name) }),
     },
     overrides: overrideKeys.map((key) => drawOverride(features, name, key, nowMs)),

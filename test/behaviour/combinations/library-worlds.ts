@@ -1,4 +1,6 @@
-// Worlds of one or several limiters on a manual clock, for each coordination.
+// A world is what a random history runs in. These worlds have one or several limiters of the library on a manual clock.
+// Their backend is a store, with a way to wait until it is idle: time may move only when no call is on its way, or a
+// history would depend on the speed of the machine. The functions inMemory() to inDatabase() open the backends.
 
 import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
@@ -12,6 +14,7 @@ import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import {
   createManualTimer,
+  type ManualTimer,
   settled,
 } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
@@ -19,6 +22,8 @@ import { START_MS } from "./draw-history.ts";
 import type { World, WorldKind } from "./world.ts";
 
 const MAX_TIMERS_PER_CALL = 10_000;
+/** The names of the rows that requests write. Those of pings, announcements and marks have other prefixes. */
+const COUNT_ROW = /^[kcrw]:/;
 
 /** A store, and a function that waits until it has answered every call. */
 interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
@@ -33,14 +38,15 @@ export async function inSlots(clock: ManualClock): Promise<Backend> {
   const store = createSharedStore(clock, { slots: true });
   const { run } = store;
   /** What to do at each of the next settlements. */
-  let onSettle: (() => void)[] = [];
+  let settlementHooks: (() => void)[] = [];
   store.run = (command) => {
-    if (command.kind === "settle") onSettle.shift()?.();
+    if (command.kind === "settle") settlementHooks.shift()?.();
     return run(command);
   };
   const loseSettlement = () =>
     new Promise<void>((resolve) => {
-      onSettle = [() => store.endings.push("lost"), resolve];
+      // The next settlement is lost, and the one after it, which is the retry, resolves the promise.
+      settlementHooks = [() => store.endings.push("lost"), resolve];
     });
   return { store, idle: settled, loseSettlement };
 }
@@ -93,10 +99,10 @@ export function inRedis(server: () => RedisServer) {
 
 /** Waits until the newest call has been answered, and no other has followed it. */
 export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
-  let seen: Promise<unknown> | undefined;
-  while (seen !== newest()) {
-    seen = newest();
-    await seen;
+  let awaited: Promise<unknown> | undefined;
+  while (awaited !== newest()) {
+    awaited = newest();
+    await awaited;
     // A call in the background waits for the end of a tick in the limiter, and for the next one in the store.
     for (let tick = 0; tick < 3; tick += 1) await settled();
   }
@@ -117,8 +123,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
           const { work } = transaction;
           transaction.work = (read) => {
             const done = work({ ...read, now: clock.now(), holders: new Map() });
-            // Pings, announcements and marks are no counts.
-            writes += done.changes.filter(({ name }) => /^[kcrw]:/.test(name)).length;
+            writes += done.changes.filter(({ name }) => COUNT_ROW.test(name)).length;
             // PostgreSQL would delete rows by its own clock.
             return database.name === "SQLite" ? done : { ...done, sweep: 0 };
           };
@@ -132,7 +137,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
 }
 
 /** Returns a transport for each address. A message arrives at once, but after the call that sent it. */
-function connect(addresses: readonly string[]): Transport[] {
+function createTransports(addresses: readonly string[]): Transport[] {
   const receivers = new Map<string, (message: Uint8Array) => unknown>();
   return addresses.map((address) => ({
     address,
@@ -144,6 +149,32 @@ function connect(addresses: readonly string[]): Transport[] {
     members: () => addresses,
     close: () => void receivers.delete(address),
   }));
+}
+
+/** Waits for a call, and moves the clock from timer to timer as long as the call waits for one. */
+async function advanceUntilDone<Result>(
+  call: Promise<Result>,
+  timer: ManualTimer,
+  idle: Backend["idle"],
+): Promise<Result> {
+  let isDone = false;
+  Promise.allSettled([call]).then(() => {
+    isDone = true;
+  });
+  for (let timers = 0; timers < MAX_TIMERS_PER_CALL; timers += 1) {
+    await idle();
+    if (isDone) return call;
+    await timer.advanceToNext();
+  }
+  throw new Error("a call never ends, or a lost settlement is never sent again");
+}
+
+/**
+ * Returns a random number that depends only on the time and a seed, so that a peek does not shift the later numbers.
+ * The prime keeps neighbouring seeds apart.
+ */
+function chanceAt(clock: ManualClock, seed: number): number {
+  return chance(createSeededRandom(clock.now() / 1_000 + 7_919 * seed));
 }
 
 /** Returns a kind of world with this many limiters, which share one backend. */
@@ -159,9 +190,8 @@ export function libraryWorld(
     const timer = createManualTimer(clock, idle);
 
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
-    const limiters = connect(names).map((transport, index) => {
-      // It depends on the time alone, so that a peek does not shift the later numbers.
-      const next = () => chance(createSeededRandom(clock.now() / 1_000 + 7_919 * (seed + index)));
+    const limiters = createTransports(names).map((transport, index) => {
+      const next = () => chanceAt(clock, seed + index);
       return createLimiter({
         policies,
         coordination,
@@ -176,19 +206,7 @@ export function libraryWorld(
       });
     });
 
-    /** Waits for a call, and moves the clock from timer to timer as long as the call waits for one. */
-    async function finish<Result>(call: Promise<Result>): Promise<Result> {
-      let isDone = false;
-      Promise.allSettled([call]).then(() => {
-        isDone = true;
-      });
-      for (let timers = 0; timers < MAX_TIMERS_PER_CALL; timers += 1) {
-        await idle();
-        if (isDone) return call;
-        await timer.advanceToNext();
-      }
-      throw new Error("a call never ends, or a lost settlement is never sent again");
-    }
+    const finish = <Result>(call: Promise<Result>) => advanceUntilDone(call, timer, idle);
 
     await finish(Promise.all(limiters.map((limiter) => limiter.ping())));
     return {

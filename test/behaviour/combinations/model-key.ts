@@ -1,4 +1,6 @@
-// One key of the model. Every count is a list of charges, whatever its algorithm is.
+// The state of one key in the model of model.ts. Whatever the algorithm of a limit is, its count is a list of charges,
+// and each charge counts until its end. The charges of an open reservation are "held": a settlement may still give them
+// back. That matters for `blockFor`, which spares a caller who lacks only held units, as long as such denials are few.
 
 import type { LimitChoice } from "tidegate";
 import type { ModelLimit } from "./model-limits.ts";
@@ -17,7 +19,9 @@ export interface ModelReservation {
     readonly endMs: number;
     readonly ttlMs: number;
     readonly isSettled: boolean;
+    /** Whether the settlement came after the end. Undefined until there is one. */
     readonly isLate?: boolean;
+    /** If set, the units are surely held only until then, because the limits changed before an extension. */
     readonly certainMs?: number;
   };
 }
@@ -30,6 +34,7 @@ export class ModelKey {
   readonly choices = new Map<string, string[]>();
   /** Each plan and list of limits that a request for it had, by its name in `choices`. */
   readonly requested = new Map<string, LimitChoice>();
+  /** The number of refunds so far. */
   refunds = 0;
 
   /** The denials that only held units may have caused. */
@@ -63,7 +68,9 @@ export class ModelKey {
 
   /** A bucket keeps its count if its rate changes, so a fast one also refills a slow one of the same name. */
   refill(limit: ModelLimit, nowMs: number): void {
-    if (limit.endOf(nowMs) > nowMs) return;
+    const refillsAtOnce = limit.endOf(nowMs) <= nowMs;
+    if (!refillsAtOnce) return;
+
     for (const charge of this.charges) {
       const { name, isWindow, isPermit } = charge.limit;
       if (name === limit.name && !isWindow && !isPermit) charge.units = 0;
@@ -103,6 +110,7 @@ export class ModelKey {
     const isSpent = this.refunds > 0 ? !this.mayHold(nowMs) : lacking > this.#maxHeld(limit, nowMs);
     if (limit.isPermit || limit.isQueue || isSpent) return true;
 
+    // After more such denials than the limit has units, the limiter may start a block after all.
     this.#heldDenials += 1;
     const lacksOnlyHeldUnits = lacking <= this.held(limit, nowMs);
     return lacksOnlyHeldUnits && this.#heldDenials <= limit.size ? false : undefined;
@@ -130,24 +138,32 @@ export class ModelKey {
   charge(limit: ModelLimit, cost: number, nowMs: number): Charge {
     const room = (limit.isSoft ? 1 : 2) * limit.size - this.used(limit, nowMs);
     const units = limit.isWindow ? cost : Math.min(cost, Math.max(room, 0));
-    const charge = { limit, units, endMs: limit.endOf(nowMs) };
+    const endMs = limit.isLog
+      ? this.#placeInLog(limit, units, nowMs)
+      : limit.endOf(Math.ceil(nowMs));
 
-    // The units of one instant share an entry of a log.
-    const entries = this.#live(limit, nowMs).filter(({ units }) => limit.isLog && units > 0);
+    const charge = { limit, units, endMs };
+    this.charges.push(charge);
+    return charge;
+  }
+
+  /** Returns when new units of a log end. The units of one instant share an entry, and a log has only so many. */
+  #placeInLog(limit: ModelLimit, units: number, nowMs: number): number {
+    const entries = this.#live(limit, nowMs).filter((entry) => entry.units > 0);
     const ends = [...new Set(entries.map(({ endMs }) => endMs))];
     const isFull = units > 0 && ends.length > limit.size;
 
-    // A full soft log counts in hundredths of its window. A hard one keeps its debt in one entry, whose time moves on.
-    const stepMs = isFull && limit.isSoft ? (charge.endMs - nowMs) / 100 : 1;
-    charge.endMs = Math.max(limit.endOf(Math.ceil(nowMs / stepMs) * stepMs), ...ends);
+    // A full soft log counts in hundredths of its window.
+    const stepMs = isFull && limit.isSoft ? (limit.endOf(nowMs) - nowMs) / 100 : 1;
+    const endMs = Math.max(limit.endOf(Math.ceil(nowMs / stepMs) * stepMs), ...ends);
+
+    // A full hard log keeps its debt in its last entry, whose time moves on.
     if (isFull && !limit.isSoft) {
       for (const entry of entries) {
-        if (entry.endMs === ends.at(-1)) entry.endMs = charge.endMs;
+        if (entry.endMs === ends.at(-1)) entry.endMs = endMs;
       }
     }
-
-    this.charges.push(charge);
-    return charge;
+    return endMs;
   }
 
   /** Gives back the units that were taken last. */

@@ -1,4 +1,7 @@
-// The model's answer to "which limits apply to this request?", written from docs/policies.md.
+// The model's answer to "which limits apply to this request?", written from docs/policies.md. The first of these wins:
+// the plan of the key's override, the request's own limits, the request's plan, and the policy's limits. The limits of
+// an override then replace those of the same name, or with `only` all of them. The model knows only the limits that
+// draw-policy.ts draws.
 
 import type { Cost, Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import type { Request } from "./draw-history.ts";
@@ -29,6 +32,7 @@ export function msOf(duration: unknown): number {
   return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
 }
 
+/** The size and `soft` are no part of the id, because a limit keeps its count if only they change. */
 function readLimit(written: Limit): ModelLimit {
   const { limit, capacity, queue, soft, ...rule } = written as Limit & Record<string, unknown>;
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
@@ -47,8 +51,11 @@ function readLimit(written: Limit): ModelLimit {
       if (algorithm === "sliding-log" || algorithm === "concurrency") {
         return nowMs + msOf(window ?? ttl);
       }
-      // The fast bucket occurs only if the model is a lower bound.
-      return refill === "1/s" || refill === "1/1s" ? nowMs : FAR_MS;
+
+      // A fast bucket occurs only if the model is a lower bound, so its units may return at once. All other limits
+      // are too slow to return a unit during a history.
+      const isFastBucket = refill === "1/s" || refill === "1/1s";
+      return isFastBucket ? nowMs : FAR_MS;
     },
   };
 }
@@ -64,19 +71,23 @@ export function limitsOf(
   const base = planOf(override?.plan) ?? request.limits ?? planOf(request.plan) ?? policy.limits;
   if (override?.only) return { limits: (override.limits ?? []).map(readLimit), override };
 
-  // A request's limit with the name of the policy stands for the policy's single limit.
-  const singleName = policy.limits[0]!.name;
-  const isAliased =
-    base === request.limits &&
-    policy.limits.length === 1 &&
-    base.every(({ name }) => name !== singleName) &&
-    base.some(({ name }) => name === request.policy);
-  const replacements = (override?.limits ?? []).map((one) =>
-    isAliased && one.name === singleName ? { ...one, name: request.policy } : one,
+  const alias = base === request.limits ? findAlias(policy, request.policy, base) : undefined;
+  const replacements = (override?.limits ?? []).map((limit) =>
+    alias !== undefined && limit.name === alias.from ? { ...limit, name: alias.to } : limit,
   );
 
-  const kept = base.filter((one) => replacements.every(({ name }) => name !== one.name));
+  const kept = base.filter((limit) => replacements.every(({ name }) => name !== limit.name));
   return { limits: [...kept, ...replacements].map(readLimit), override };
+}
+
+/** If a policy has a single limit, a request's limit with the name of the policy stands for it. */
+function findAlias(policy: PolicyOptions, policyName: string, requested: readonly Limit[]) {
+  const singleName = policy.limits[0]!.name;
+  const isAliased =
+    policy.limits.length === 1 &&
+    requested.every(({ name }) => name !== singleName) &&
+    requested.some(({ name }) => name === policyName);
+  return isAliased ? { from: singleName, to: policyName } : undefined;
 }
 
 /** Returns the most specific override that has not ended. Histories have only these three kinds of patterns. */

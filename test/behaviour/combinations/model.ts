@@ -1,5 +1,9 @@
-// A simple model of a limiter, written from docs/calls.md. It shares no code with the limiter. It follows the answers
-// that it is given, and throws if one breaks a promise.
+// A simple model of a limiter, written from docs/calls.md. It shares no code with the limiter. It does not decide: it
+// follows the answers that it is given, charges the allowed requests, and throws if an answer breaks a promise.
+//
+// While the model is exact, it knows every count, and judges denials and times to retry too. Otherwise its counts are
+// lower bounds, and it can only tell that too much was allowed. model-key.ts has the state of a key, and
+// model-limits.ts finds its limits.
 
 import assert from "node:assert/strict";
 import type { Cost, Decision, KeyStatus, PolicyOptions } from "tidegate";
@@ -25,10 +29,16 @@ export interface Target extends ReturnType<typeof limitsOf> {
   readonly key: ModelKey;
 }
 
+interface ChargedTarget extends Target {
+  readonly charges: Charge[];
+  /** The number of refunds that the key had before. */
+  readonly refunds: number;
+}
+
 /** The effect of an allowed call. */
 export interface Hold {
   readonly requests: readonly Request[];
-  readonly taken: readonly (Target & { charges: Charge[]; refunds: number })[];
+  readonly taken: readonly ChargedTarget[];
   readonly ttlMs: number;
   endMs: number;
   isSettled: boolean;
@@ -45,14 +55,14 @@ const DAY_MS = 24 * HOUR_MS;
 
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 const costIn = ({ requests }: Target, unit: string) =>
-  sum(requests.map((one) => costOf(one, unit)));
+  sum(requests.map((request) => costOf(request, unit)));
 /** Whether an override decides, so that nothing is counted. */
-const isFixed = ({ override }: Target) => Boolean(override?.blocked || override?.unlimited);
+const isUncounted = ({ override }: Target) => Boolean(override?.blocked || override?.unlimited);
 /** Whether an override denies the whole call. */
 const isBlocking = ({ override, policy }: Target) => Boolean(override?.blocked && !policy.shadow);
 /** Names the plan or the limits that a request chooses; "" for those of the policy. */
 const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
-  plan ?? JSON.stringify(limits?.map((one) => Object.entries(one).sort())) ?? "";
+  plan ?? JSON.stringify(limits?.map((limit) => Object.entries(limit).sort())) ?? "";
 
 export class Model {
   readonly policies: Record<string, PolicyOptions>;
@@ -66,6 +76,8 @@ export class Model {
     this.isExact = isExact;
     this.#now = now;
   }
+
+  // Finding keys and their waits
 
   /** Groups requests by policy and key, and brings each key up to date with the limits that are now in force. */
   targetsOf(all: readonly Request[]): Target[] {
@@ -95,10 +107,13 @@ export class Model {
     return { requests, policy, key, ...inForce };
   }
 
-  /** Returns the milliseconds until the limits and the block of a key allow its requests. */
+  /**
+   * Returns the milliseconds until the limits and the block of a key allow its requests.
+   * @param withHints whether units that are only held count as free after HINT_MS.
+   */
   #wait(target: Target, { withHints = false } = {}): number {
     const { key, limits, override } = target;
-    if (isFixed(target)) return override?.blocked ? Number.POSITIVE_INFINITY : 0;
+    if (isUncounted(target)) return override?.blocked ? Number.POSITIVE_INFINITY : 0;
 
     const nowMs = this.#now();
     const hard = limits.filter(({ isSoft }) => !isSoft);
@@ -113,10 +128,13 @@ export class Model {
 
   #waitOfAll(targets: readonly Target[], { withHints = false } = {}): number {
     const enforced = targets.filter(({ policy }) => !policy.shadow);
-    return Math.max(0, ...enforced.map((one) => this.#wait(one, { withHints })));
+    return Math.max(0, ...enforced.map((target) => this.#wait(target, { withHints })));
   }
 
-  /** Returns the requests that a list across slots asks: those of the key with the smallest limit, if it denies. */
+  /**
+   * In a Cluster, a list asks the slot with the smallest limit first, and stops if that denies. Returns the requests
+   * that are asked.
+   */
   askedAcrossSlots(requests: readonly Request[]): readonly Request[] {
     const targets = this.targetsOf(requests);
     if (targets.some(isBlocking)) return requests;
@@ -125,21 +143,21 @@ export class Model {
       target.limits
         .filter(({ isSoft, unit }) => !isSoft && !target.policy.shadow && costIn(target, unit) > 0)
         .map(({ size }) => size);
-    const counted = targets.filter((target) => !isFixed(target));
+    const counted = targets.filter((target) => !isUncounted(target));
     const slots = [...Map.groupBy(counted, (target) => target.requests[0]!.key).values()];
     const sizes = slots.map((slot) => Math.min(...slot.flatMap(sizesOf)));
     const first = slots[sizes.indexOf(Math.min(...sizes))]!;
 
-    const stops = slots.length > 1 && this.#waitOfAll(first) > 0;
-    return stops ? first.flatMap((target) => target.requests) : requests;
+    const stopsAtFirst = slots.length > 1 && this.#waitOfAll(first) > 0;
+    return stopsAtFirst ? first.flatMap((target) => target.requests) : requests;
   }
 
   /** Returns the number of units that are ahead of requests in their longest queue. */
   ahead(requests: readonly Request[]): number {
     const lengths = this.targetsOf(requests)
-      .filter((target) => !isFixed(target) && !target.policy.shadow)
+      .filter((target) => !isUncounted(target) && !target.policy.shadow)
       .flatMap(({ key, limits }) =>
-        limits.map((one) => (one.isQueue ? key.used(one, this.#now()) : 0)),
+        limits.map((limit) => (limit.isQueue ? key.used(limit, this.#now()) : 0)),
       );
     return Math.max(0, ...lengths);
   }
@@ -157,6 +175,8 @@ export class Model {
     return this.targetsOf(requests).some(({ key }) => key.mayHold(this.#now()));
   }
 
+  // Calls that take units
+
   #judge(requests: readonly Request[], answer: Answer): void {
     const targets = this.targetsOf(requests);
     const wait = this.#waitOfAll(targets);
@@ -170,12 +190,20 @@ export class Model {
 
     if (!answer.allowed) assert.ok(wait > 0, "denied although every limit has room");
     if (answer.allowed && answer.shadow !== undefined) {
-      const isDenied = targets.some((one) => this.#wait(one) > 0);
+      const isDenied = targets.some((target) => this.#wait(target) > 0);
       assert.equal(answer.shadow, isDenied, "the flag shadow");
     }
 
-    const { retryAfterMs, source } = answer;
+    this.#judgeRetryTime(requests, answer, { targets, wait });
+  }
+
+  #judgeRetryTime(
+    requests: readonly Request[],
+    { retryAfterMs, source }: Answer,
+    { targets, wait }: { targets: readonly Target[]; wait: number },
+  ): void {
     if (retryAfterMs === undefined || source === "cache" || !this.isWaitExact(requests)) return;
+
     if (wait === Number.POSITIVE_INFINITY) {
       assert.equal(retryAfterMs, null, "no wait helps");
     } else if (this.mayHold(requests)) {
@@ -203,9 +231,9 @@ export class Model {
     }
     this.#judge(requests, answer);
 
-    const taken: Hold["taken"][number][] = [];
+    const taken: ChargedTarget[] = [];
     for (const target of targets) {
-      if (isFixed(target)) continue;
+      if (isUncounted(target)) continue;
       const isTaken = answer.allowed && this.#fits(target, requests, answer);
       // Across slots, a list that is denied may have been charged and given back.
       if (isTaken || targets.length > 1) this.#choose(target, { isSure: isTaken, holdsPermits });
@@ -217,8 +245,9 @@ export class Model {
     if (!answer.allowed) return undefined;
 
     // A reservation of permits alone has no estimate to correct.
-    const hasOnlyPermits = (one: Target) =>
-      isFixed(one) || (one.limits.every(({ isPermit }) => isPermit) && !this.#hasOtherUnits(one));
+    const hasOnlyPermits = (target: Target) =>
+      isUncounted(target) ||
+      (target.limits.every(({ isPermit }) => isPermit) && !this.#hasOtherUnits(target));
     const ownMs = holdsPermits && targets.every(hasOnlyPermits) ? 0 : ttlMs;
     const hold = { requests, taken, ttlMs: ownMs, endMs: this.#now() + ownMs, isSettled: false };
     if (holdsPermits) {
@@ -261,8 +290,8 @@ export class Model {
   /** Whether a target of an allowed call is charged. Beyond its limits, a shadow policy takes nothing. */
   #fits(target: Target, requests: readonly Request[], answer: Answer): boolean {
     if (this.isExact || !target.policy.shadow) return this.#wait(target) === 0;
-    const own = answer.parts?.[requests.indexOf(target.requests[0]!)] ?? answer;
-    return own.shadow === false;
+    const part = answer.parts?.[requests.indexOf(target.requests[0]!)] ?? answer;
+    return part.shadow === false;
   }
 
   /** Starts the block of `blockFor`, if the target exceeds a limit. */
@@ -293,6 +322,8 @@ export class Model {
     }
   }
 
+  // Settlements and extensions
+
   /**
    * Returns whether there was an estimate to settle.
    * @param isGossiped whether peers count the units that it returns as a refund of all limits.
@@ -316,7 +347,7 @@ export class Model {
 
   /** Replaces the estimate of one key by its actual cost, under the limits that are now in force. */
   #correctEstimate(
-    taken: Hold["taken"][number],
+    taken: ChargedTarget,
     limits: readonly ModelLimit[],
     { used, isGossiped }: { used: Cost | undefined; isGossiped: boolean },
   ): void {
@@ -327,7 +358,9 @@ export class Model {
     // An absent limit keeps the estimate. Under changed rules, another limit may stand for it.
     for (const charge of charges) {
       const { id, unit } = charge.limit;
-      const isInForce = limits.some((one) => (this.isExact ? one.id === id : one.unit === unit));
+      const isInForce = limits.some((limit) =>
+        this.isExact ? limit.id === id : limit.unit === unit,
+      );
       if (isInForce && !charge.limit.isQueue && amountIn(unit) < charge.units) {
         charge.units = amountIn(unit);
       }
@@ -350,38 +383,46 @@ export class Model {
     const nowMs = this.#now();
     const targets = this.targetsOf(hold.requests);
     if (targets.some(isBlocking)) return false;
-    if (targets.every(isFixed)) return true;
+    if (targets.every(isUncounted)) return true;
 
     const isAlive = nowMs < hold.endMs && !hold.isSettled;
     if (isAlive && !this.isUnchanged(hold)) hold.certainMs ??= hold.endMs;
     if (isAlive) hold.endMs = nowMs + hold.ttlMs;
 
-    const permits = hold.taken.flatMap(({ charges, requests }) => {
+    const permits = this.#permitsInForce(hold);
+    for (const permit of permits) {
+      if (permit.endMs > nowMs) permit.endMs = permit.limit.endOf(nowMs);
+    }
+
+    const enforced = hold.taken.filter(({ policy }) => !policy.shadow);
+    const hasCost = (target: Target) => target.limits.some(({ unit }) => costIn(target, unit) > 0);
+    if (!this.isUnchanged(hold) || !enforced.some(hasCost)) return undefined;
+    const isHeld = permits.every(({ endMs }) => endMs > nowMs) && (isAlive || hold.ttlMs === 0);
+    // If something has run out, it may have been that of a shadow policy, which denies nothing.
+    return isHeld || enforced.length === hold.taken.length ? isHeld : undefined;
+  }
+
+  /** Returns the permits of a call whose limits still apply. */
+  #permitsInForce(hold: Hold): Charge[] {
+    return hold.taken.flatMap(({ charges, requests }) => {
       const { limits } = this.targetsOf(requests)[0]!;
       return charges.filter(
         ({ limit, units }) =>
           limit.isPermit && units > 0 && limits.some(({ id }) => id === limit.id),
       );
     });
-    for (const permit of permits) {
-      if (permit.endMs > nowMs) permit.endMs = permit.limit.endOf(nowMs);
-    }
-
-    const needed = hold.taken.filter(({ policy }) => !policy.shadow);
-    const hasCost = (one: Target) => one.limits.some(({ unit }) => costIn(one, unit) > 0);
-    if (!this.isUnchanged(hold) || !needed.some(hasCost)) return undefined;
-    const isHeld = permits.every(({ endMs }) => endMs > nowMs) && (isAlive || hold.ttlMs === 0);
-    return isHeld || needed.length === hold.taken.length ? isHeld : undefined;
   }
 
   /** Whether every key of a call was charged or is in shadow mode, and still has the same policy and override. */
   isUnchanged({ requests, taken }: Hold): boolean {
     return this.targetsOf(requests).every(({ key, policy, override }) => {
-      const before = taken.find((one) => one.key === key);
+      const before = taken.find((earlier) => earlier.key === key);
       if (before === undefined) return policy.shadow === true;
       return before.policy === policy && before.override === override;
     });
   }
+
+  // Calls on one key
 
   /** Whether each limit has the units of a refund in use. */
   hasUsed(request: Request): boolean {
@@ -391,7 +432,7 @@ export class Model {
 
   refund(request: Request): void {
     const target = this.#targetOf(request);
-    if (isFixed(target)) return;
+    if (isUncounted(target)) return;
     for (const limit of target.limits) {
       target.key.refund(limit, costOf(request, limit.unit), this.#now());
     }
@@ -409,7 +450,7 @@ export class Model {
   peek(request: Request, status: Answer): void {
     this.#judge([request], status);
     const target = this.#targetOf(request);
-    if (isFixed(target) || status.limits === undefined) return;
+    if (isUncounted(target) || status.limits === undefined) return;
     assert.equal(status.limits.length, target.limits.length, "the number of limits in force");
     for (const limit of target.limits) this.#judgeLimit(target.key, limit, status);
   }
@@ -440,11 +481,12 @@ export class Model {
         .filter((chosen) => choiceOf(chosen) === choice)
         .flatMap((chosen) => this.#targetOf(chosen).limits)
         .flatMap((limit) => (key.used(limit, this.#now()) > 0 ? [limit.unit] : []));
-    const isLive = (unit: string) =>
+    const keepsChoice = (unit: string) =>
       key.choices.get(unit)?.every((choice) => unitsInUse(choice).includes(unit));
     // A key loses its choice if its counts expire. The policy's own limits come first if they are in use.
-    const mayLack = ![...key.choices.keys()].some(isLive) || !unitsInUse("").every(isLive);
-    const known = [...key.choices.values(), mayLack ? [""] : []].flat();
+    const mayHaveNoChoice =
+      ![...key.choices.keys()].some(keepsChoice) || !unitsInUse("").every(keepsChoice);
+    const known = [...key.choices.values(), mayHaveNoChoice ? [""] : []].flat();
     return all.filter((chosen) => known.includes(choiceOf(chosen)));
   }
 }

@@ -1,4 +1,6 @@
-// Writes the table of rejected combinations in docs/calls.md, and fails if that changed it.
+// docs/calls.md has a table of the combinations of features that Tidegate rejects. This test tries the combinations
+// (try-features.ts), reduces the rejections to their simplest causes, and expects exactly those of REASONS. It then
+// writes REASONS into the page, and fails if that changed it.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -7,7 +9,7 @@ import { test } from "vitest";
 import { COORDINATIONS, type Try, tryFeatures } from "./try-features.ts";
 
 const PAGE = new URL("../../../docs/calls.md", import.meta.url);
-const HEAD = "| rejected | with | why |\n|---|---|---|\n";
+const TABLE_HEAD = "| rejected | with | why |\n|---|---|---|\n";
 
 /** A row of the table. It explains the rejection of each of its features in each of its circumstances. */
 interface Reason {
@@ -76,47 +78,64 @@ const REASONS: readonly Reason[] = [
   },
 ];
 
-/** Whether the rejection of a single feature or call already explains that of `one`. */
-function implies(simple: Try, one: Try): boolean {
+/** Whether the rejection of a single feature or call already explains that of `attempt`. */
+function implies(simple: Try, attempt: Try): boolean {
+  if (simple === attempt || simple.other !== "") return false;
+
+  // The library, "any policy" and the call "" stand for every frontend, feature and call.
+  const coversFrontend = simple.frontend === "library" || simple.frontend === attempt.frontend;
+  const coversFeature =
+    simple.feature === "any policy" || [attempt.feature, attempt.other].includes(simple.feature);
+  const coversCall = simple.call === "" || simple.call === (attempt.call || "check");
   return (
-    simple !== one &&
-    simple.other === "" &&
-    simple.coordination === one.coordination &&
-    (simple.frontend === "library" || simple.frontend === one.frontend) &&
-    (simple.feature === "any policy" || [one.feature, one.other].includes(simple.feature)) &&
-    (simple.call === "" || simple.call === (one.call || "check"))
+    simple.coordination === attempt.coordination && coversFrontend && coversFeature && coversCall
   );
 }
+
+const featureOf = ({ feature, call }: Try) =>
+  feature === "any policy" ? `the call \`${call}\`` : feature;
+
+/** Returns the second feature or the frontend; "" if the library rejects the feature alone. */
+const circumstanceOf = ({ other, frontend }: Try) =>
+  other || (frontend === "library" ? "" : frontend);
+
+const nameOf = (attempt: Try) => `${featureOf(attempt)} + ${circumstanceOf(attempt)}`;
 
 /** Names each rejection as "feature + circumstance". A rejection that a simpler one implies is left out. */
 function nameRejections(tries: readonly Try[]): string[] {
   const rejected = tries.filter(({ isRejected }) => isRejected);
-  const own = rejected.filter((one) => !rejected.some((simple) => implies(simple, one)));
-  const groups = Map.groupBy(own, ({ feature, other, frontend, call }) => {
-    const name = feature === "any policy" ? `the call \`${call}\`` : feature;
-    return `${name} + ${other || (frontend === "library" ? "" : frontend)}`;
-  });
+  const simplest = rejected.filter(
+    (attempt) => !rejected.some((simple) => implies(simple, attempt)),
+  );
+  return [...Map.groupBy(simplest, nameOf).values()].flatMap((group) => nameGroup(group, tries));
+}
 
-  return [...groups].flatMap(([name, some]) => {
-    const found = COORDINATIONS.filter((one) =>
-      some.some(({ coordination }) => coordination === one),
-    );
-    // Neither a second feature nor a frontend: the coordination is the circumstance.
-    if (name.endsWith(" + ")) return found.map((one) => `${name}\`${one}\``);
+/** Names the rejections of one feature in one circumstance, with their coordinations if those matter. */
+function nameGroup(group: readonly Try[], tries: readonly Try[]): string[] {
+  const first = group[0]!;
+  const rejecting = COORDINATIONS.filter((name) =>
+    group.some(({ coordination }) => coordination === name),
+  );
 
-    // A pair or a frontend that is rejected wherever it could be tried needs no coordination.
-    const [{ feature, other, frontend }] = some as [Try];
-    const tried = tries.filter(
-      (one) => one.feature === feature && one.other === other && one.frontend === frontend,
-    );
-    const isAll = tried.every((one) => one.isRejected || found.includes(one.coordination));
-    return isAll ? name : found.map((one) => `${name} and \`${one}\``);
-  });
+  // Neither a second feature nor a frontend: the coordination is the circumstance.
+  if (circumstanceOf(first) === "")
+    return rejecting.map((name) => `${featureOf(first)} + \`${name}\``);
+
+  // A pair or a frontend that is rejected wherever it could be tried needs no coordination.
+  const isAlwaysRejected = tries
+    .filter(({ feature, other }) => feature === first.feature && other === first.other)
+    .filter(({ frontend }) => frontend === first.frontend)
+    .every(({ isRejected, coordination }) => isRejected || rejecting.includes(coordination));
+  return isAlwaysRejected
+    ? [nameOf(first)]
+    : rejecting.map((name) => `${nameOf(first)} and \`${name}\``);
 }
 
 test("the docs list the combinations that are rejected, each with its reason", async (context) => {
   const explained = REASONS.flatMap(({ features, circumstances }) =>
-    features.flatMap((feature) => circumstances.map((one) => `${feature} + ${one}`)),
+    features.flatMap((feature) =>
+      circumstances.map((circumstance) => `${feature} + ${circumstance}`),
+    ),
   );
 
   const tries = await tryFeatures(context, isLong ? COORDINATIONS : ["local"]);
@@ -132,8 +151,9 @@ function updatePage(): void {
       `| ${features.join(", ")} | ${circumstances.join(", ")} | ${reason} |\n`,
   );
   const page = readFileSync(PAGE, "utf8");
-  const [before, after] = page.split(HEAD) as [string, string];
-  const written = before + HEAD + rows.join("") + after.replace(/^(\|.*\n)*/, "");
+  const [before, after] = page.split(TABLE_HEAD) as [string, string];
+  const afterOldRows = after.replace(/^(\|.*\n)*/, "");
+  const written = before + TABLE_HEAD + rows.join("") + afterOldRows;
   if (written === page) return;
 
   writeFileSync(PAGE, written);

@@ -1,5 +1,6 @@
-// Runs a history on credit. No model can predict its answers, so each is held against docs/measurements/bounds.md: a
-// key gets no more than its overshoot, and is denied only near its limit.
+// Runs a history of draw-credit-history.ts under "hybrid", where a node may allow requests on credit, before the store
+// has counted them. No model can predict such answers, so each is held against the two promises of
+// docs/measurements/bounds.md: a key gets no more than its limit and its overshoot, and is denied only near its limit.
 
 import assert from "node:assert/strict";
 import type { PolicyOptions } from "tidegate";
@@ -17,6 +18,7 @@ import type { World, WorldKind } from "./world.ts";
 
 /** By this time the nodes have counted each other, and give credit. */
 const WARM_UP_MS = 3_000;
+const DAY_MS = 86_400_000;
 
 /** Returns the steps up to a fault, and the fault; undefined if there is none. */
 export async function runCreditHistory(kind: WorldKind, seed: number) {
@@ -40,6 +42,7 @@ export async function runCreditHistory(kind: WorldKind, seed: number) {
   }
 }
 
+/** Sends the calls of a history, judges their answers, and keeps the lines for the report of a fault. */
 class CreditRunner {
   readonly lines: string[] = [];
   allowedOnCredit = 0;
@@ -56,13 +59,21 @@ class CreditRunner {
   }
 
   log(line: string): void {
-    this.lines.push(`${this.#world.nowMs() % 86_400_000} ms: ${line}`);
+    this.lines.push(`${this.#world.nowMs() % DAY_MS} ms: ${line}`);
+  }
+
+  /** Each step and each call adds a line, so no two of them get the same number. */
+  #uniqueNumber(): number {
+    return this.lines.length;
   }
 
   /** Changes the policy only for a key that sends nothing. The callers must get no new credit from that. */
   reload(policy: string): Promise<void> {
     const before = this.#policies[policy]!;
-    const overrides = [...before.overrides!, { key: `other-${this.lines.length}`, blocked: true }];
+    const overrides = [
+      ...before.overrides!,
+      { key: `other-${this.#uniqueNumber()}`, blocked: true },
+    ];
     return this.#world.change({ kind: "reload", policy, options: { ...before, overrides } });
   }
 
@@ -77,7 +88,7 @@ class CreditRunner {
 
   async #call({ kind, requests }: Burst, choice: number): Promise<Answer> {
     const method = kind === "check with id" ? "check" : kind;
-    const id = kind === "check with id" ? `id-${this.lines.length}` : undefined;
+    const id = kind === "check with id" ? `id-${this.#uniqueNumber()}` : undefined;
     const capable = this.#world.frontends.filter(
       (frontend) => method in frontend && frontend.can?.(requests, id) !== false,
     );
@@ -88,6 +99,7 @@ class CreditRunner {
       return frontend.check!(requests.length === 1 ? requests[0]! : requests, { id });
     }
 
+    // Settle at once, and keep the estimate, so that a reservation costs the same as a check.
     const reservation = await frontend.reserve!(requests, { ttl: "20000ms" });
     if (reservation.allowed) {
       await frontend.settle!({ id: reservation.id, ttlMs: reservation.ttlMs, requests }, undefined);
@@ -122,7 +134,7 @@ class CreditRunner {
 class KeyBounds {
   readonly #limits: readonly CompiledLimit[];
   readonly #maxOvershoot: number;
-  /** D in the documentation. */
+  /** The most units that the nodes together may have allowed on credit: D in the documentation. */
   readonly #maxDebt: number;
   readonly #allowed: AllowedRequest[] = [];
 

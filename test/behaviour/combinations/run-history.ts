@@ -1,4 +1,6 @@
-// Runs a history in a world, and holds every answer against the model.
+// Runs a random history (draw-history.ts) in a world, which is a set of limiters or a service, and holds every answer
+// against the model (model.ts). An exact model knows every count; otherwise it has only lower bounds, and judges less.
+// Each call goes through one of the frontends that can express it, so the frontends must also agree with each other.
 
 import assert from "node:assert/strict";
 import type { Cost, Held } from "tidegate";
@@ -22,14 +24,17 @@ const DAY_MS = 86_400_000;
 const RESERVE_MS = 20_000;
 const ID_MS = 60_000;
 const BLOCK_MS = 4_000;
+/** The longest time to retry that a caller obeys. */
 const MAX_WAIT_MS = 30_000;
 /** After this time, no node has an older cached denial, and gossip has reached all. */
 const CALM_MS = { local: 0, central: 1_000, hybrid: 1_000, gossip: 1_000 };
 /** How long a caller whose waits are estimates may be denied while the limits have room. */
 const MAX_LATE_MS = 5_000;
+/** A settlement is lost on purpose only if its reservation lasts this much longer, so that the retry is in time. */
+const RESEND_MS = 5_000;
 
 /** The fields of an answer in the report of a fault. */
-const SHOWN = [
+const REPORTED_FIELDS = [
   "allowed",
   "shadow",
   "limitName",
@@ -50,7 +55,7 @@ const SHOWN = [
 type CheckOrReserve = Ask & { kind: "check" | "reserve" };
 
 /** An allowed call with an id. */
-interface Open {
+interface OpenCall {
   readonly ask: Ask;
   readonly held: Held;
   readonly hold: Hold;
@@ -64,7 +69,8 @@ interface Open {
 export async function findFault(replay: string, kind: WorldKind, seed: number) {
   let lines = await runHistory(drawHistory(seed, kind.coordination), kind, seed);
 
-  // A service needs the plans of the other histories for its forward auth endpoints.
+  // A quarter of the seeds also get plain policies. Only the library can run those: the forward auth endpoints of a
+  // service need plans.
   const hasPlain = kind.canWait && seed % 4 === 1;
   if (hasPlain) lines ??= await runHistory(drawPlainHistory(seed, kind.coordination), kind, seed);
 
@@ -76,7 +82,7 @@ export async function findFault(replay: string, kind: WorldKind, seed: number) {
 /** Returns the steps up to a fault, and the fault; undefined if there is none. */
 async function runHistory(history: History, kind: WorldKind, seed: number) {
   const lines = [JSON.stringify(history.policies)];
-  const run = async (steps: readonly Step[], skipped = new Set<Step>()) => {
+  const runSteps = async (steps: readonly Step[], skipped = new Set<Step>()) => {
     const world = await kind.open(history.policies, seed);
     const runner = new Runner(world, kind, history, lines);
     runner.skipped = skipped;
@@ -89,16 +95,19 @@ async function runHistory(history: History, kind: WorldKind, seed: number) {
   };
 
   try {
-    const { answers, isExact, skipped } = await run(history.steps);
+    const { answers, isExact, skipped } = await runSteps(history.steps);
     // An exact model notices a peek that writes. Otherwise, the same history without its peeks does.
     // With gossip, a peek draws the node's share for the round, which changes no count.
     if (isExact || kind.coordination === "gossip") return undefined;
 
     lines.push("Again, without the peeks:");
     const stepsWithoutPeeks = history.steps.filter((step) => !isPeek(step));
-    const second = await run(stepsWithoutPeeks, skipped);
-    const at = answers.findIndex((answer, index) => answer !== second.answers[index]);
-    assert.ok(at < 0, `a peek changed an answer from ${second.answers[at]} to ${answers[at]}`);
+    const withoutPeeks = await runSteps(stepsWithoutPeeks, skipped);
+    const at = answers.findIndex((answer, index) => answer !== withoutPeeks.answers[index]);
+    assert.ok(
+      at < 0,
+      `a peek changed an answer from ${withoutPeeks.answers[at]} to ${answers[at]}`,
+    );
     return undefined;
   } catch (error) {
     return [...lines, String(error).replaceAll(/\s+/g, " ")];
@@ -119,9 +128,9 @@ class Runner {
   readonly #kind: WorldKind;
   readonly #lines: string[];
   readonly #model: Model;
-  readonly #open: Open[] = [];
+  readonly #openCalls: OpenCall[] = [];
   /** Selects the frontend of the next call. Each further call of a step goes to the next one. */
-  #frontend = 0;
+  #frontendChoice = 0;
 
   constructor(world: World, kind: WorldKind, history: History, lines: string[]) {
     this.#world = world;
@@ -138,7 +147,7 @@ class Runner {
     if (!isPeek(step)) await this.#world.pass(1);
 
     const { frontend, ...action } = step;
-    this.#frontend = frontend;
+    this.#frontendChoice = frontend;
     this.#lines.push(`${this.#world.nowMs() % DAY_MS} ms: ${JSON.stringify(action)}`);
 
     if (step.kind === "pause") return this.#world.pass(step.ms);
@@ -150,6 +159,7 @@ class Runner {
     else if (isPeek(step)) return this.#peekWithoutWrite(step.kind, step.request);
     else await this.#changeKey(step, step.request);
 
+    // A step that may free units must reach all nodes before the next one. With gossip, every step must.
     const { coordination } = this.#kind;
     if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind)) {
       await this.#world.pass(CALM_MS[coordination]);
@@ -163,9 +173,9 @@ class Runner {
 
   #frontendsFor(name: keyof Frontend, requests: readonly Request[], id?: string): Frontend[] {
     const frontends = this.#world.frontends.filter(
-      (one) => one[name] && one.can?.(requests, id) !== false,
+      (frontend) => frontend[name] && frontend.can?.(requests, id) !== false,
     );
-    const preferred = frontends.filter((one) => one.isPreferred);
+    const preferred = frontends.filter((frontend) => frontend.isPreferred);
     return preferred.length > 0 ? preferred : frontends;
   }
 
@@ -176,11 +186,11 @@ class Runner {
     call: (method: NonNullable<Frontend[Name]>) => Promise<Result>,
   ): Promise<Result> {
     const frontends = this.#frontendsFor(name, requests, id);
-    const frontend = frontends[this.#frontend % frontends.length]!;
-    this.#frontend += 1;
+    const frontend = frontends[this.#frontendChoice % frontends.length]!;
+    this.#frontendChoice += 1;
 
     const result = await this.#world.finish(call(frontend[name]!));
-    this.#lines.push(`  ${frontend.name}: ${JSON.stringify(result, SHOWN)}`);
+    this.#lines.push(`  ${frontend.name}: ${JSON.stringify(result, REPORTED_FIELDS)}`);
     return result;
   }
 
@@ -196,48 +206,61 @@ class Runner {
 
   /** Makes a call. A caller who obeys waits after each denial as told, and must then be allowed. */
   async #ask(ask: CheckOrReserve): Promise<void> {
-    const { kind, requests } = ask;
-    const ttlMs = kind === "reserve" ? RESERVE_MS : ID_MS;
+    const { requests } = ask;
     let mustBeAllowed = false;
     let lateMs = 0;
     for (let tries = 1; ; tries += 1) {
       // A cached denial of one key keeps the store from seeing, and blocking, the others.
-      if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor)) {
-        await this.#world.pass(CALM_MS[this.#kind.coordination]);
-      }
+      const mayBlock = Object.values(this.#model.policies).some(({ blockFor }) => blockFor);
+      if (requests.length > 1 && mayBlock) await this.#world.pass(CALM_MS[this.#kind.coordination]);
 
       const answer = await this.#decide(ask);
-      const isInSteps = this.#kind.hasSlots && ask.id === undefined;
-      const asked = isInSteps ? this.#model.askedAcrossSlots(requests) : requests;
-      const take = () =>
-        this.#model.take(asked, answer, { ttlMs, holdsPermits: kind === "reserve" });
-      const hold = this.#judgeCrossed(ask, answer, take);
-
-      const id = answer.id ?? ask.id;
-      if (hold !== undefined && id !== undefined) {
-        const held = { id, requests, ttlMs: answer.ttlMs };
-        this.#open.push({ ask, hold, held, frontend: this.#frontend - 1 });
-      }
+      const { mayHaveUnaskedKey } = this.#follow(ask, answer);
       if (answer.allowed) return;
 
       assert.ok(!mustBeAllowed, "denied after waiting as told");
       const waitMs = answer.retryAfterMs ?? answer.roundedWaitMs ?? Number.POSITIVE_INFINITY;
       if (this.#model.mayHold(requests)) return;
       if (!ask.obeys || waitMs > MAX_WAIT_MS || !this.#model.isWaitExact(requests)) return;
+
       assert.ok(lateMs < MAX_LATE_MS, `denied ${tries} times after waiting as told`);
       // Only short waits are estimates. A long one ends with a window.
       lateMs += Math.min(Math.max(waitMs, 10), 1_000);
 
-      // A cached denial may know only one of the limits. Without a source, it may be one.
-      const { coordination } = this.#kind;
-      mustBeAllowed =
-        coordination === "local" || (coordination !== "gossip" && answer.source === "store");
-      // A key that was not asked may need longer. Only an exact model can tell whether there is one.
-      const hasSeveralKeys = requests.some(({ key }) => key !== requests[0]!.key);
-      const hasUnaskedKey = this.isExact ? asked !== requests : isInSteps && hasSeveralKeys;
-      if (hasUnaskedKey) mustBeAllowed = false;
+      // A key that was not asked may need longer.
+      mustBeAllowed = this.#knowsAllLimits(answer) && !mayHaveUnaskedKey;
       await this.#world.pass(waitMs);
     }
+  }
+
+  /** Lets the model judge and charge an answer, and keeps an allowed call with an id for later steps. */
+  #follow(ask: CheckOrReserve, answer: Answer & Partial<Held>) {
+    const { kind, requests } = ask;
+    const goesSlotBySlot = this.#kind.hasSlots && ask.id === undefined;
+    const asked = goesSlotBySlot ? this.#model.askedAcrossSlots(requests) : requests;
+    const options = {
+      ttlMs: kind === "reserve" ? RESERVE_MS : ID_MS,
+      holdsPermits: kind === "reserve",
+    };
+    const hold = this.#judgeCrossed(ask, answer, () => this.#model.take(asked, answer, options));
+
+    const id = answer.id ?? ask.id;
+    if (hold !== undefined && id !== undefined) {
+      const held = { id, requests, ttlMs: answer.ttlMs };
+      this.#openCalls.push({ ask, hold, held, frontend: this.#frontendChoice - 1 });
+    }
+
+    // Only an exact model can tell whether the list has stopped before one of its keys.
+    const hasSeveralKeys = requests.some(({ key }) => key !== requests[0]!.key);
+    return {
+      mayHaveUnaskedKey: this.isExact ? asked !== requests : goesSlotBySlot && hasSeveralKeys,
+    };
+  }
+
+  /** A cached denial may know only one of the limits. Without a source, a denial may be a cached one. */
+  #knowsAllLimits({ source }: Answer): boolean {
+    const { coordination } = this.#kind;
+    return coordination === "local" || (coordination !== "gossip" && source === "store");
   }
 
   async #charge(ask: CheckOrReserve): Promise<void> {
@@ -257,8 +280,8 @@ class Runner {
   async #schedule(ask: Ask & { kind: "schedule" }): Promise<void> {
     const retry = this.#kind.canWait;
     const options = { ttlMs: RESERVE_MS, holdsPermits: true, startsBlocks: !retry };
-    const frontends = this.#world.frontends.filter((one) => one.schedule);
-    const { schedule, settle, name } = frontends[this.#frontend % frontends.length]!;
+    const frontends = this.#world.frontends.filter((frontend) => frontend.schedule);
+    const { schedule, settle, name } = frontends[this.#frontendChoice % frontends.length]!;
     const work = async (reservation: Answer & Held) => {
       this.#lines.push(`  ${name} at ${this.#world.nowMs() % DAY_MS}: runs the work`);
       assert.equal(this.#model.ahead(ask.requests), 0, "the work ran before its turn");
@@ -273,12 +296,12 @@ class Runner {
         ttl: `${RESERVE_MS}ms`,
       }),
     );
-    this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
+    this.#lines.push(`  ${name}: ${JSON.stringify(result, REPORTED_FIELDS)}`);
 
     // A turn in a queue is later than `maxWait`.
     if (result.allowed || this.#model.ahead(ask.requests) > 0) return;
-    const isInSteps = this.#kind.hasSlots && !retry;
-    const asked = isInSteps ? this.#model.askedAcrossSlots(ask.requests) : ask.requests;
+    const goesSlotBySlot = this.#kind.hasSlots && !retry;
+    const asked = goesSlotBySlot ? this.#model.askedAcrossSlots(ask.requests) : ask.requests;
     this.#model.take(asked, result, options);
   }
 
@@ -288,11 +311,11 @@ class Runner {
 
   /** Settles, extends or repeats an earlier call. */
   async #useHeld(step: Step & { back: number }): Promise<void> {
-    const open = this.#open.at(-1 - step.back);
+    const open = this.#openCalls.at(-1 - step.back);
     if (open === undefined) return;
     const { ask, held, hold } = open;
     // With gossip, only the node that decided a call has its id.
-    if (this.#kind.coordination === "gossip") this.#frontend = open.frontend;
+    if (this.#kind.coordination === "gossip") this.#frontendChoice = open.frontend;
 
     if (step.kind === "settle") {
       await this.#settleOpen(open, step);
@@ -307,7 +330,7 @@ class Runner {
   }
 
   async #settleOpen(
-    { held, hold }: Open,
+    { held, hold }: OpenCall,
     step: { used: Cost | undefined; isLost: boolean },
   ): Promise<void> {
     // The units of a refund may have been those of this call, so its settlement has no certain effect.
@@ -315,7 +338,7 @@ class Runner {
     const used = isRefunded ? undefined : step.used;
     // With one key, the settlement takes effect at one instant.
     const isSimple = hold.taken.length === 1 && hold.requests.length === 1;
-    const isLost = step.isLost && isSimple && hold.endMs > this.#world.nowMs() + 5_000;
+    const isLost = step.isLost && isSimple && hold.endMs > this.#world.nowMs() + RESEND_MS;
 
     const resent = isLost ? this.#world.loseSettlement?.() : undefined;
     const call = { requests: hold.requests, id: held.id };
@@ -329,7 +352,7 @@ class Runner {
   }
 
   /** Whether the limiter is sure to answer a repetition of this call from its record. */
-  #isRecorded({ hold }: Open): boolean {
+  #isRecorded({ hold }: OpenCall): boolean {
     const isSame = hold.taken.length === this.#model.targetsOf(hold.requests).length;
     const isAlive = this.#world.nowMs() + CALM_MS.central < hold.endMs;
     return isSame && isAlive && this.#model.isUnchanged(hold);
@@ -355,8 +378,10 @@ class Runner {
       this.#model.peek(chosen, status),
     );
 
-    const { cost: _, ...own } = request;
-    const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
+    const { cost: _, ...withoutCost } = request;
+    const usage = await this.#call("usage", { requests: [withoutCost] }, (read) =>
+      read(withoutCost),
+    );
     const judged = { nowMs: this.#world.nowMs(), isExact: this.#model.isExact };
     judgeAny(remembered, (chosen) => {
       const target = this.#model.targetsOf([chosen])[0]!;
@@ -365,6 +390,7 @@ class Runner {
     });
   }
 
+  /** Resets, blocks or refunds. A model of lower bounds can follow a refund only of units that it has counted. */
   async #changeKey(step: Step, request: Request): Promise<void> {
     const { kind } = step;
     const call = { requests: [request] };

@@ -1,4 +1,7 @@
-// The frontends of a service, each with the calls and requests that its protocol can express.
+// Wraps each protocol of a running service as a Frontend, so that a random history can send any step through any of
+// them. A wrapper translates the request and the answer, and has only the calls that its protocol has. Its `can` says
+// which requests it can express. The names of policies, endpoints and Envoy's rules are those that service-world.ts
+// configures.
 
 import assert from "node:assert/strict";
 import { Agent } from "node:http";
@@ -41,8 +44,11 @@ export function openFrontends(
     return json as never;
   });
 
-  const get: Get = (path, own) =>
-    client("GET", path, undefined, { agent, headers: { ...own, "tidegate-token": token } });
+  const get: Get = (path, extraHeaders) =>
+    client("GET", path, undefined, {
+      agent,
+      headers: { ...extraHeaders, "tidegate-token": token },
+    });
 
   const grpc = createGrpcClient(addresses.grpc.port);
   const redis = new Redis({ ...addresses.resp, password: token, lazyConnect: true });
@@ -144,9 +150,9 @@ function readDecision(message: Fields): Answer {
     ...fields,
     retryAfterMs: retry_after_ms,
     limitName: fields.limit_name,
-    crossed: (fields.crossed as Fields[] | undefined)?.map((one) => ({
-      ...one,
-      limitName: one.limit_name,
+    crossed: (fields.crossed as Fields[] | undefined)?.map((crossing) => ({
+      ...crossing,
+      limitName: crossing.limit_name,
     })),
     delayMs: fields.delay_ms ?? 0,
     parts: (parts as Fields[] | undefined)?.map(readDecision),
@@ -154,6 +160,7 @@ function readDecision(message: Fields): Answer {
   } as unknown as Answer;
 }
 
+/** The commands TIDEGATE.* of the Redis protocol. The requests of a list are joined by AND. */
 function respFrontend(redis: Redis): Frontend {
   const wordsOf = ({ policy, key, cost = 1, plan }: Request) => [
     policy,
@@ -178,7 +185,7 @@ function respFrontend(redis: Redis): Frontend {
   }
   return {
     name: "Redis protocol",
-    can: (requests) => requests.every((one) => !one.limits),
+    can: (requests) => requests.every((request) => !request.limits),
     check: (requests, { id }) => decide("TIDEGATE.CHECK", requests, id),
     peek: (request) => decide("TIDEGATE.PEEK", request),
     refund: (request) => decide("TIDEGATE.REFUND", request),
@@ -187,29 +194,34 @@ function respFrontend(redis: Redis): Frontend {
   };
 }
 
+/** CL.THROTTLE of redis-cell, whose arguments are: key, capacity less one, units, seconds for those units, cost. */
 function throttleFrontend(redis: Redis): Frontend {
-  /** A negative cost is a refund. */
-  async function throttle({ key, cost, limits }: Request, sign: number): Promise<Answer> {
+  async function throttle(
+    { key, cost, limits }: Request,
+    { isRefund = false } = {},
+  ): Promise<Answer> {
     const { capacity, refill } = limits![0] as { capacity: number; refill: string };
+    // A refill has the form "1/86400s".
     const [count, seconds] = refill.slice(0, -1).split("/") as [string, string];
-    const words = [key, capacity - 1, count, seconds, sign * Number(cost)];
+    const words = [key, capacity - 1, count, seconds, isRefund ? -Number(cost) : Number(cost)];
     const [isDenied, , remaining, retry] = (await redis.call("CL.THROTTLE", ...words)) as number[];
-    const roundedWaitMs = retry === -1 ? undefined : waitOf(retry);
+    const roundedWaitMs = retry === -1 ? undefined : retryAfterToMs(retry);
     return { allowed: isDenied === 0, remaining: remaining!, roundedWaitMs };
   }
   return {
     name: "CL.THROTTLE",
-    can: ([first, second], id) =>
-      !second &&
+    can: ([request, ...others], id) =>
+      others.length === 0 &&
       !id &&
-      first!.policy === "api" &&
-      (first!.limits ?? []).some(({ name }) => name === "api"),
+      request!.policy === "api" &&
+      (request!.limits ?? []).some(({ name }) => name === "api"),
     isPreferred: true,
-    check: (request) => throttle(request as Request, 1),
-    refund: (request) => throttle(request, -1),
+    check: (request) => throttle(request as Request),
+    refund: (request) => throttle(request, { isRefund: true }),
   };
 }
 
+/** The admin API's explanation of a key serves as a peek. It uses the plan or limits of the key's last charge. */
 function explainFrontend(port: number, token: string): Frontend {
   const admin = adminOf(port, token);
   return {
@@ -228,25 +240,32 @@ const isForProxy = ({ policy, limits, cost }: Request) =>
   policy === "web" && !limits && typeof cost === "number" && cost > 0;
 
 /** Converts a time to retry from seconds to milliseconds. */
-const waitOf = (retryAfter: unknown) =>
+const retryAfterToMs = (retryAfter: unknown) =>
   retryAfter === undefined ? undefined : 1_000 * Number(retryAfter);
 
+/** An endpoint has a fixed cost, so the service has one for each cost from 1 to 3. */
 function forwardAuthFrontend(get: Get): Frontend {
   return {
     name: "forward auth",
-    can: ([first, second], id) => !second && !id && isForProxy(first!) && Number(first!.cost) <= 3,
+    can: ([request, ...others], id) =>
+      others.length === 0 && !id && isForProxy(request!) && Number(request!.cost) <= 3,
     async check(request) {
       const { key, cost, plan = "" } = request as Request;
-      const own = { "x-key": key, "x-plan": plan, "x-forwarded-for": "192.0.2.1" };
-      const { status, headers, text } = await get(`/forward-auth/cost-${cost}`, own);
+      const requestHeaders = { "x-key": key, "x-plan": plan, "x-forwarded-for": "192.0.2.1" };
+      const { status, headers, text } = await get(`/forward-auth/cost-${cost}`, requestHeaders);
       assert.ok(status === 200 || status === 429, text);
-      return { allowed: status === 200, roundedWaitMs: waitOf(headers["retry-after"]) };
+      return { allowed: status === 200, roundedWaitMs: retryAfterToMs(headers["retry-after"]) };
     },
   };
 }
 
+/** The domain "edge" checks, and "late" charges denied requests too. The rule "own" chooses no plan. */
 function envoyFrontends({ channel }: GrpcClient, token: string): Frontend[] {
-  async function ask(domain: string, requests: Request | Request[], isNegativeHits = false) {
+  async function ask(
+    domain: string,
+    requests: Request | Request[],
+    { isNegativeHits = false } = {},
+  ) {
     const descriptors = [requests].flat().map(({ key, cost, plan = "own" }) => ({
       entries: [
         { key: "rule", value: plan },
@@ -257,20 +276,20 @@ function envoyFrontends({ channel }: GrpcClient, token: string): Frontend[] {
     }));
     const response = await shouldRateLimit(channel, { domain, descriptors }, token);
     const header = response.responseHeadersToAdd?.find(({ key }) => /^retry-after$/i.test(key));
-    return { allowed: response.overallCode === "OK", roundedWaitMs: waitOf(header?.value) };
+    return { allowed: response.overallCode === "OK", roundedWaitMs: retryAfterToMs(header?.value) };
   }
-  const hasRule = (one: Request) => isForProxy(one) && one.plan !== "trial";
+  const hasRule = (request: Request) => isForProxy(request) && request.plan !== "trial";
   return [
     {
       name: "Envoy",
       can: (requests, id) => !id && requests.every(hasRule),
       check: (requests) => ask("edge", requests),
-      refund: (request) => ask("edge", request, true),
+      refund: (request) => ask("edge", request, { isNegativeHits: true }),
     },
     {
       name: "Envoy with chargeDenied",
       // It charges each cost in a step of its own.
-      can: ([first, second]) => !second && hasRule(first!),
+      can: ([request, ...others]) => others.length === 0 && hasRule(request!),
       charge: async (request) => ({ ...(await ask("late", request)), chargesBlocked: true }),
     },
   ];

@@ -1,4 +1,5 @@
-// A running service on a manual clock. Its policies change by a reload of its file, and through its admin API.
+// A world, in which a random history runs, that is one real service on a manual clock. All its frontends listen, and a
+// store in memory stands in for Redis. Its policies change by a reload of its file, and through its admin API.
 
 import { hash } from "node:crypto";
 import { type CoordinationName, manualClock } from "tidegate";
@@ -22,16 +23,19 @@ export const ACCESS = { callers: { test: { tokenHash, permissions: PERMISSIONS }
 /** A timeout that a busy machine does not reach. */
 const PATIENT = { timeout: "1s" };
 
+/** An address at which nothing listens. The configuration needs one for its store, or for a peer. */
+const NOBODY = "127.0.0.1:1";
+
 const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
 
 /** The forward auth and Envoy's rules count in the policy "web", and CL.THROTTLE in "api". */
 async function configurationOf(policies: Policies, coordination: CoordinationName) {
   // Under gossip, a request chooses no limits.
-  const canChoose = coordination !== "gossip";
+  const mayChooseLimits = coordination !== "gossip";
   const endpoint = (cost: number) => ({
     policy: "web",
     key: "header:X-Key",
-    planHeader: canChoose ? "X-Plan" : undefined,
+    planHeader: mayChooseLimits ? "X-Plan" : undefined,
     cost,
   });
   const rule = (value: string, settings: object) => {
@@ -39,15 +43,15 @@ async function configurationOf(policies: Policies, coordination: CoordinationNam
   };
   const rules = [
     rule("own", {}),
-    ...(canChoose ? ["pro", "all"] : []).map((plan) => rule(plan, { plan })),
+    ...(mayChooseLimits ? ["pro", "all"] : []).map((plan) => rule(plan, { plan })),
   ];
 
   const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
     coordination,
-    store: isShared(coordination) ? "redis://127.0.0.1:1" : undefined,
-    peers: canChoose ? undefined : { port: 0, members: ["127.0.0.1:1"], secret: TOKEN },
-    resp: { port: 0, throttlePolicy: canChoose ? "api" : undefined },
+    store: isShared(coordination) ? `redis://${NOBODY}` : undefined,
+    peers: mayChooseLimits ? undefined : { port: 0, members: [NOBODY], secret: TOKEN },
+    resp: { port: 0, throttlePolicy: mayChooseLimits ? "api" : undefined },
     access: ACCESS,
     policies: Object.fromEntries(
       Object.entries(policies).map(([name, policy]) => [name, { ...policy, ...PATIENT }]),
@@ -61,8 +65,33 @@ async function configurationOf(policies: Policies, coordination: CoordinationNam
   return { ...configuration, store: "memory" };
 }
 
+/** Returns a function that applies a change as an operator would: through the admin API, or by a reload. */
+function createPolicyChanger(
+  service: Awaited<ReturnType<typeof startService>>,
+  { initialPolicies, coordination }: { initialPolicies: Policies; coordination: CoordinationName },
+): World["change"] {
+  const admin = adminOf(service.addresses.admin.port, TOKEN);
+  const policiesInFile = { ...initialPolicies };
+  let lastChange = { id: "" };
+  return async function change({ kind, policy, options, override }: Change) {
+    if (kind === "undo") {
+      await admin.undo(lastChange);
+    } else if (override !== undefined) {
+      lastChange = await admin.override(override, policy);
+    } else if (kind === "change") {
+      const { overrides: _, ...definition } = { ...options, ...PATIENT };
+      lastChange = await admin.call("PUT", `/policies/${policy}`, { definition });
+    } else {
+      policiesInFile[policy] = options;
+      await service.reload({
+        configuration: await configurationOf(policiesInFile, coordination),
+      });
+    }
+  };
+}
+
 export function serviceWorld(coordination: CoordinationName): WorldKind {
-  async function open(first: Policies): Promise<World> {
+  async function open(initialPolicies: Policies): Promise<World> {
     const clock = manualClock(START_MS);
     const timer = createManualTimer(clock);
     const store = isShared(coordination) && createSharedStore(clock, { slots: true });
@@ -73,12 +102,11 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       timer,
       ...(store && { store }),
     };
-    const service = await startService(await configurationOf(first, coordination), ports);
+    const service = await startService(await configurationOf(initialPolicies, coordination), ports);
     // With gossip, the node waits for its peer in vain, and is alone then.
     if (coordination === "gossip") await timer.advanceMs(30_000);
     await service.ready();
 
-    const admin = adminOf(service.addresses.admin.port, TOKEN);
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
     const client = createClient({
       url,
@@ -88,30 +116,12 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     });
     const opened = openFrontends(service, TOKEN);
 
-    const policiesInFile = { ...first };
-    let lastChange = { id: "" };
-    async function change({ kind, policy, options, override }: Change) {
-      if (kind === "undo") {
-        await admin.undo(lastChange);
-      } else if (override !== undefined) {
-        lastChange = await admin.override(override, policy);
-      } else if (kind === "change") {
-        const { overrides: _, ...definition } = { ...options, ...PATIENT };
-        lastChange = await admin.call("PUT", `/policies/${policy}`, { definition });
-      } else {
-        policiesInFile[policy] = options;
-        await service.reload({
-          configuration: await configurationOf(policiesInFile, coordination),
-        });
-      }
-    }
-
     return {
       frontends: [...opened.frontends, { ...client, name: "client" }],
       nowMs: () => clock.now() / 1_000,
       pass: timer.advanceMs,
       finish: (call) => call,
-      change,
+      change: createPolicyChanger(service, { initialPolicies, coordination }),
       async close() {
         opened.close();
         await client.close();

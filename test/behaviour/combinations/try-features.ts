@@ -1,4 +1,7 @@
-// Tries every feature with every coordination, frontend and call, and every pair of features. Collects the rejections.
+// Finds out by trial which combinations Tidegate rejects, for rejected.slow.test.ts. Each feature is tried with every
+// call of the library under every coordination; and under the chosen coordinations also through each frontend of a
+// service, and paired with every other feature. A try only asks whether the call is rejected as invalid, not whether it
+// is allowed.
 
 import assert from "node:assert/strict";
 import {
@@ -41,34 +44,45 @@ const WINDOW: Limit = { algorithm: "fixed-window", limit: 1_000, window: "1d", n
 const LOG: Limit = { algorithm: "sliding-log", limit: 1_000, window: "1s", name: "log" };
 const QUEUE: Limit = { algorithm: "leaky-bucket", rate: "1000/s", queue: 50, name: "queue" };
 const PERMITS: Limit = { algorithm: "concurrency", limit: 1_000, ttl: "1m", name: "jobs" };
-const withLimit = (limit: Limit): Feature => ({ policy: { limits: [limit] } });
-const withOverride = (override: object) => ({
+const featureOfLimit = (limit: Limit): Feature => ({ policy: { limits: [limit] } });
+const featureOfOverride = (override: object) => ({
   policy: { overrides: [{ key: "ann", ...override }] },
 });
 
+/** By their names in the table of docs/calls.md. */
 const FEATURES: Record<string, Feature> = {
   "any policy": {},
-  "`token-bucket`": withLimit({ algorithm: "token-bucket", capacity: 1_000, refill: "1/s" }),
-  "`sliding-window`": withLimit({ algorithm: "sliding-window", limit: 1_000, window: "2s" }),
-  "`calendar-window`": withLimit({ algorithm: "calendar-window", limit: 1_000, per: "day" }),
-  "`sliding-log`": withLimit(LOG),
-  "`leaky-bucket`": withLimit(QUEUE),
-  "`concurrency`": withLimit(PERMITS),
-  "a soft limit": withLimit({ ...WINDOW, name: "soft", soft: true }),
+
+  // Limits
+  "`token-bucket`": featureOfLimit({ algorithm: "token-bucket", capacity: 1_000, refill: "1/s" }),
+  "`sliding-window`": featureOfLimit({ algorithm: "sliding-window", limit: 1_000, window: "2s" }),
+  "`calendar-window`": featureOfLimit({ algorithm: "calendar-window", limit: 1_000, per: "day" }),
+  "`sliding-log`": featureOfLimit(LOG),
+  "`leaky-bucket`": featureOfLimit(QUEUE),
+  "`concurrency`": featureOfLimit(PERMITS),
+  "a soft limit": featureOfLimit({ ...WINDOW, name: "soft", soft: true }),
   units: {
-    ...withLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),
+    ...featureOfLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),
     request: { cost: { tokens: 2 } },
   },
+
+  // Options of the policy
   "`thresholds`": { policy: { thresholds: { day: [0.001] } } },
   "`shadow`": { policy: { shadow: true } },
   "`blockFor`": { policy: { blockFor: "1s" } },
+
+  // Choices of the request
   "a request's `plan`": { request: { plan: "pro" }, proxy: { plan: "pro" } },
   "a request's `limits`": { request: { limits: [WINDOW] } },
-  "an override's `plan`": withOverride({ plan: "pro" }),
-  "an override with a log": withOverride({ limits: [LOG] }),
-  "an override with permits": withOverride({ limits: [PERMITS] }),
-  "`unlimited`": withOverride({ unlimited: true }),
-  "`blocked`": withOverride({ blocked: true }),
+
+  // Overrides
+  "an override's `plan`": featureOfOverride({ plan: "pro" }),
+  "an override with a log": featureOfOverride({ limits: [LOG] }),
+  "an override with permits": featureOfOverride({ limits: [PERMITS] }),
+  "`unlimited`": featureOfOverride({ unlimited: true }),
+  "`blocked`": featureOfOverride({ blocked: true }),
+
+  // Forms of the call
   "a list": { isList: true },
   "`id`": { options: { id: "one" } },
   "`chargeDenied`": { options: { chargeDenied: true } },
@@ -99,6 +113,8 @@ function combine(a: Feature, b: Feature = {}) {
   return { policies: { web }, request, requests, options: { ...a.options, ...b.options } };
 }
 
+type Combination = ReturnType<typeof combine>;
+
 /** Resolves to whether a try is rejected. Any other error is a fault. */
 async function rejects(attempt: () => Promise<unknown>): Promise<boolean> {
   try {
@@ -111,12 +127,13 @@ async function rejects(attempt: () => Promise<unknown>): Promise<boolean> {
   }
 }
 
+/** Makes each id unique, so that no call is answered as a repetition. */
 let ids = 0;
 
 /** Makes each call that a frontend has. */
 async function tryCalls(
   frontend: Frontend,
-  { request, requests, options: given }: ReturnType<typeof combine>,
+  { request, requests, options: given }: Combination,
   finish: <Result>(call: Promise<Result>) => Promise<Result>,
 ): Promise<CallResult[]> {
   if (frontend.can?.([requests].flat(), given.id) === false) return [];
@@ -151,13 +168,17 @@ async function tryCalls(
   return tries;
 }
 
-async function tryLibrary(coordination: CoordinationName, all: ReturnType<typeof combine>) {
+async function tryLibrary(coordination: CoordinationName, combination: Combination) {
   const kind = libraryWorld(coordination, 1, isShared(coordination) ? inSlots : inMemory);
-  const opening = kind.open(all.policies, 1);
+  const opening = kind.open(combination.policies, 1);
   if (await rejects(() => opening)) return [{ frontend: "library", call: "", isRejected: true }];
 
   const world = await opening;
-  const tries = await tryCalls({ ...world.frontends[0]!, name: "library" }, all, world.finish);
+  const tries = await tryCalls(
+    { ...world.frontends[0]!, name: "library" },
+    combination,
+    world.finish,
+  );
   await world.close();
   return tries;
 }
@@ -173,9 +194,9 @@ async function openService(context: Scope, coordination: CoordinationName) {
     ...(isShared(coordination) && { store: "redis://replaced" }),
   };
   // The address only satisfies the validation. With it, the service would keep its changes in Redis.
-  const configure = async (more: object) => {
+  const configure = async (extraSettings: object) => {
     return {
-      ...(await createConfiguration({ ...settings, ...more })),
+      ...(await createConfiguration({ ...settings, ...extraSettings })),
       store: TEST_CONFIGURATION.store,
     };
   };
@@ -190,20 +211,26 @@ async function openService(context: Scope, coordination: CoordinationName) {
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, token: TOKEN, timeout: "1m", telemetry: { onWarning() {} } });
   const { frontends, close } = openFrontends(service, TOKEN);
-  const own = frontends.filter(({ name }) => name !== "forward auth" && name !== "Envoy");
+  // A proxy is rejected by the configuration, not by a call; tryService() tries that.
+  const withoutProxies = frontends.filter(
+    ({ name }) => name !== "forward auth" && name !== "Envoy",
+  );
   const closeAll = () => client.close().finally(close);
   return {
     service,
     configure,
-    frontends: [...own, { ...client, name: "the client" }],
+    frontends: [...withoutProxies, { ...client, name: "the client" }],
     close: closeAll,
   };
 }
 
-async function tryService(opened: Awaited<ReturnType<typeof openService>>, feature: Feature) {
+type OpenService = Awaited<ReturnType<typeof openService>>;
+
+/** Tries a feature in the configuration of each proxy, and then with the calls of the other frontends. */
+async function tryService(opened: OpenService, feature: Feature) {
   const { service, configure, frontends } = opened;
-  const all = combine(feature);
-  const { policies } = all;
+  const combination = combine(feature);
+  const { policies } = combination;
   const use = { policy: "web", ...feature.proxy };
   const proxies = {
     "forward auth": { forwardAuth: { web: { ...use, key: "ip" } } },
@@ -219,8 +246,32 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
   await service.reload({ configuration: await configure({ policies }) });
   // Only JSON can send an option that the service does not have.
   const isJson = ({ name }: Frontend) => name === "HTTP" || name === "the client";
-  const capable = all.options.chargeDenied ? frontends.filter(isJson) : frontends;
-  for (const frontend of capable) tries.push(...(await tryCalls(frontend, all, (call) => call)));
+  const capable = combination.options.chargeDenied ? frontends.filter(isJson) : frontends;
+  for (const frontend of capable)
+    tries.push(...(await tryCalls(frontend, combination, (call) => call)));
+  return tries;
+}
+
+/** Tries a feature alone. Given a service, also tries it there, and paired with each of `partners`. */
+async function tryFeature(
+  feature: string,
+  partners: readonly string[],
+  { coordination, service }: { coordination: CoordinationName; service: OpenService | undefined },
+): Promise<Try[]> {
+  const settings = FEATURES[feature]!;
+  const toTries = (results: CallResult[], other = ""): Try[] =>
+    results.map((result) => ({ feature, other, coordination, ...result }));
+
+  const alone = await tryLibrary(coordination, combine(settings));
+  const tries = toTries(alone);
+  const isPolicyRejected = alone[0]?.call === "";
+  if (service === undefined || isPolicyRejected) return tries;
+
+  tries.push(...toTries(await tryService(service, settings)));
+  for (const other of partners) {
+    const paired = await tryLibrary(coordination, combine(settings, FEATURES[other]));
+    tries.push(...toTries(paired, other));
+  }
   return tries;
 }
 
@@ -230,26 +281,17 @@ export async function tryFeatures(
   inFull: readonly CoordinationName[],
 ): Promise<Try[]> {
   const tries: Try[] = [];
-  const features = Object.entries(FEATURES);
+  const features = Object.keys(FEATURES);
   for (const coordination of COORDINATIONS) {
-    const opened = inFull.includes(coordination)
+    const service = inFull.includes(coordination)
       ? await openService(context, coordination)
       : undefined;
-    for (const [index, [feature, own]] of features.entries()) {
-      const add = (other: string, some: CallResult[]) =>
-        tries.push(...some.map((one) => ({ feature, other, coordination, ...one })));
-      const alone = await tryLibrary(coordination, combine(own));
-      add("", alone);
-      const isPolicyRejected = alone[0]?.call === "";
-      if (!opened || isPolicyRejected) continue;
-
-      add("", await tryService(opened, own));
+    for (const [index, feature] of features.entries()) {
       // Each pair is tried once. The first feature, "any policy", adds nothing to another.
-      for (const [other, second] of features.slice(1, index)) {
-        add(other, await tryLibrary(coordination, combine(own, second)));
-      }
+      const partners = features.slice(1, index);
+      tries.push(...(await tryFeature(feature, partners, { coordination, service })));
     }
-    if (opened) await opened.close();
+    if (service) await service.close();
   }
   return tries;
 }

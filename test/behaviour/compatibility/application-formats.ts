@@ -1,4 +1,7 @@
-// The data that an application and the dashboard exchange through Redis.
+// An application that uses the library joins the dashboard through Redis, and the two may have different versions. The
+// application writes its policies (its "publication") and a report of each process; the dashboard writes the settings
+// of the history. record() dumps these keys as this version writes them, and read() proves that it understands the dump
+// of any version.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow } from "tidegate";
@@ -7,16 +10,30 @@ import { redisStore } from "tidegate/redis";
 import { publish } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
+import type { RedisServer } from "tidegate-test-support/redis-server";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import type { StoredFormat } from "./format.ts";
 import { dumpRedis, type RedisDump, redisWith } from "./library-formats.ts";
 import { listNodeOf } from "./service-formats.ts";
 
-const ADMIN = "tidegate:{admin}";
-const history = { enabled: true, keep: 3_600_000, keys: "off" } as const;
+const ADMIN_PREFIX = "tidegate:{admin}";
+const HISTORY_SETTINGS = { enabled: true, keep: 3_600_000, keys: "off" } as const;
 const startDashboard = (context: Scope, store: string) =>
-  startNode(context, { store, applications: true, history });
+  startNode(context, { store, applications: true, history: HISTORY_SETTINGS });
+
+/** Fails until the dashboard has found the application. Then dumps the keys, with only that application's report. */
+async function dumpOnceFound(
+  server: RedisServer,
+  dashboard: Awaited<ReturnType<typeof startDashboard>>,
+): Promise<RedisDump> {
+  await dashboard.explain({ policy: "orders", key: "ann" });
+  const { name } = (await dashboard.status()).nodes.find(({ application }) => application)!;
+
+  const entries = Object.entries(await dumpRedis(server, `${ADMIN_PREFIX}:*`));
+  const isOtherReport = (key: string) => key.includes(":report:") && !key.endsWith(name);
+  return Object.fromEntries(entries.filter(([key]) => !isOtherReport(key)));
+}
 
 /** The publication with its heartbeat and start, the report of a process, and the settings of the history. */
 export const redisOfApplications: StoredFormat<RedisDump> = {
@@ -29,16 +46,7 @@ export const redisOfApplications: StoredFormat<RedisDump> = {
     limiter.setOverride("orders", "bob", { unlimited: true });
     await joinDashboard(limiter, { name: "shop" });
 
-    const dumpWithOneReport = async () => {
-      // This fails until the dashboard has found the application.
-      await dashboard.explain({ policy: "orders", key: "ann" });
-      const { name } = (await dashboard.status()).nodes.find(({ application }) => application)!;
-
-      const entries = Object.entries(await dumpRedis(server, `${ADMIN}:*`));
-      const isOtherReport = (key: string) => key.includes(":report:") && !key.endsWith(name);
-      return Object.fromEntries(entries.filter(([key]) => !isOtherReport(key)));
-    };
-    return eventually(dumpWithOneReport).finally(() => limiter.close());
+    return eventually(() => dumpOnceFound(server, dashboard)).finally(() => limiter.close());
   },
   async read(context, dump) {
     const server = await redisWith(context, dump);
@@ -46,11 +54,12 @@ export const redisOfApplications: StoredFormat<RedisDump> = {
     const redis = connectRedis(url, undefined);
     context.onTestFinished(() => redis.close?.());
 
-    // The recorded heartbeat has expired, so send a new one.
-    const json = (await client.hvals(`${ADMIN}:publications`))[0]!;
+    // The recorded heartbeat has expired, so publish again. The answer has the recorded settings of the history.
+    const json = (await client.hvals(`${ADMIN_PREFIX}:publications`))[0]!;
     const settings = await eventually(() => publish(redis, "tidegate", { json, ageMs: 0 }));
-    assert.deepEqual(settings, history);
+    assert.deepEqual(settings, HISTORY_SETTINGS);
 
+    // A new dashboard lists the recorded process, and explains a key by the recorded policy and override.
     const dashboard = await startDashboard(context, url);
     await eventually(async () => {
       const { name } = await listNodeOf(server, dump);

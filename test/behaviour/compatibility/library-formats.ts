@@ -1,4 +1,6 @@
-// The formats of the library: values in Redis, rows, the calls to Durable Objects, and gossip.
+// The formats of the library that outlast a process or pass between versions: values in Redis, rows, the calls to
+// Durable Objects, and gossip. For each, record() makes the calls of story.ts and returns a sample of what this version
+// wrote. read() loads the sample of any version, and expects the counts of that story.
 
 import assert from "node:assert/strict";
 import { createLimiter, manualClock } from "tidegate";
@@ -32,7 +34,7 @@ const OBJECT_COUNT = 16;
 /** A message of gossip ends with its signature. */
 const SIGNATURE_BYTES = 32;
 
-/** No call times out, however busy the machine is. */
+/** Creates a limiter for the story. Its timer never fires, so no call times out, however busy the machine is. */
 export function limiterOn(store: StoreProtocol) {
   const options = {
     clock: manualClock(new Date(START)),
@@ -42,6 +44,8 @@ export function limiterOn(store: StoreProtocol) {
   } as const;
   return createLimiter({ ...options, store: wrapStore(asShared(store)), policies: POLICIES });
 }
+
+// Values in Redis
 
 /** By key: the command that writes it, and its arguments in Base64. */
 export type RedisDump = Record<string, [command: string, ...values: string[]]>;
@@ -64,7 +68,7 @@ async function readAsCommand(
     }
     case "zset": {
       const pairs = (await client.callBuffer("ZRANGE", key, 0, -1, "WITHSCORES")) as Buffer[];
-      // ZRANGE puts each score after its member, and ZADD needs it before.
+      // ZRANGE puts each score after its member, and ZADD needs it before. The order of the pairs does not matter.
       return { command: "ZADD", values: pairs.flat().reverse() };
     }
     default:
@@ -85,8 +89,9 @@ export async function dumpRedis({ client }: RedisServer, pattern: string): Promi
 export async function redisWith(context: Scope, dump: RedisDump = {}): Promise<RedisServer> {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  for (const [key, [command, ...values]] of Object.entries(dump))
+  for (const [key, [command, ...values]] of Object.entries(dump)) {
     await redis.client.call(command, key, ...values.map((value) => Buffer.from(value, "base64")));
+  }
   return redis;
 }
 
@@ -106,6 +111,8 @@ export const redisValues: StoredFormat<RedisDump> = {
     await expectStory(await limiterOnRedis(redis));
   },
 };
+
+// Rows, and the calls to Durable Objects
 
 /** PostgreSQL and SQLite have the same rows, without the number of a Durable Object. */
 export type ObjectRow = [object: number, name: string, state: string, expires: number];
@@ -129,8 +136,10 @@ export function openObjects(saved: readonly ObjectRow[] = []) {
         .toArray()
         .map((row) => [object, ...Object.values(row)] as ObjectRow),
     );
+  // The name of an object has its number after the dash.
+  const numberOf = (name: string) => Number(name.split("-")[1]);
   const store = new DurableObjectStore(storages.length, async (name, body) =>
-    answer(Number(name.split("-")[1]), body),
+    answer(numberOf(name), body),
   );
 
   return { store, calls, answer, rows };
@@ -165,6 +174,8 @@ export const objectCalls: StoredFormat<ReturnType<typeof openObjects>["calls"]> 
     assert.deepEqual(responses, []);
   },
 };
+
+// Gossip
 
 /** Starts the node "a" or "b". `send` gets its messages. */
 export function openPeer(
@@ -219,14 +230,22 @@ export const gossipMessages: StoredFormat<string[]> = {
     for (const message of messages) await b.receive(Buffer.from(message, "base64"));
     assert.deepEqual(rejected, []);
 
-    // A node counts no replayed answer. The sample of its files shows that it applies the same layout.
-    const read = messages.map((text) =>
-      readMessage(Buffer.from(text, "base64").subarray(0, -SIGNATURE_BYTES)),
-    );
-    assert.ok(read.every(({ header }) => header.address === "a" && header.to === "b"));
-    const counts = read
+    // A node counts no answer that is replayed, so decode the messages here. The sample `gossipFiles` shows that it
+    // applies counts in the same layout.
+    const decoded = messages.map(decodeMessage);
+    assert.ok(decoded.every(({ header }) => header.address === "a" && header.to === "b"));
+
+    const countsOfAnn = decoded
       .flatMap(({ deltas }) => deltas.flatMap(({ registers }) => registers))
       .flatMap(({ names, units }) => (names?.key === "ann" ? `${names.policy} ${units}` : []));
-    assert.deepEqual(new Set(counts), new Set(["bucket 3", "fixed 3", "sliding 3", "month 3"]));
+    // writeCounts() takes 3 units under each policy.
+    assert.deepEqual(
+      new Set(countsOfAnn),
+      new Set(["bucket 3", "fixed 3", "sliding 3", "month 3"]),
+    );
   },
 };
+
+function decodeMessage(base64: string) {
+  return readMessage(Buffer.from(base64, "base64").subarray(0, -SIGNATURE_BYTES));
+}

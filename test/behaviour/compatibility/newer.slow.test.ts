@@ -1,4 +1,9 @@
-// Data of a newer version is rejected or skipped with a message. Each case changes a sample as such a version might.
+// During an upgrade or after a rollback, this version meets data of a newer one. It must reject or skip that data with
+// a message, and never misread it. No newer version exists yet, so most tests edit a recorded sample as such a version
+// might: they raise its format number, or add a kind, an algorithm or a field.
+//
+// The samples come from story.ts, in which the key ANN has used 3 units, and from the numbered changes of
+// service-formats.ts.
 
 import assert from "node:assert/strict";
 import { createHmac, hash } from "node:crypto";
@@ -36,6 +41,7 @@ const ANN = { policy: "fixed", key: "ann" };
 
 type Edit = (text: string) => string;
 
+/** Edits the rows of a service's database whose "table/key" matches `paths`. */
 function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
   const entries = Object.entries(files);
   return Object.fromEntries(
@@ -45,6 +51,9 @@ function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
 
 const editCounts = (files: DataFiles, edit: Edit) => editFiles(files, /^counts/, edit);
 
+// Saved counts
+
+/** A page of counts is a JSON list that begins with its format, 3. Each of its rows begins with its kind. */
 const NEWER_PAGES: { name: string; edit: Edit; message: RegExp }[] = [
   {
     name: "format",
@@ -92,6 +101,7 @@ for (const { name, edit, message } of NEWER_PAGES) {
 }
 
 test("a Worker and a Durable Object of different versions reject each other", async () => {
+  // Calls and answers begin with their format, 4. The first store has a newer Worker, and the second a newer object.
   const newer: Edit = (text) => text.replace(/^\[4,/, "[5,");
   const objects = openObjects();
   const stores = [
@@ -99,9 +109,12 @@ test("a Worker and a Durable Object of different versions reject each other", as
     new DurableObjectStore(1, async (_, body) => newer(objects.answer(0, body))),
   ];
 
-  for (const store of stores)
+  for (const store of stores) {
     await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);
+  }
 });
+
+// Redis
 
 /** Returns a limiter on a Redis, and its warnings. */
 function watchedLimiter(context: TestContext, options: RedisStoreOptions) {
@@ -131,6 +144,7 @@ for (const kind of ["limiter", "serverless limiter"]) {
   }, async (context) => {
     const redis = await redisWith(context);
     const { client, url } = redis;
+    // Each node writes this mark: the time of its first write, the number of writes, and its own format.
     await client.set("tidegate:{ping}:mark", "1 1 v4");
     await client.set("tidegate:v4:{fixed:ann}", "a newer value");
     const options = kind === "limiter" ? { url } : { client: upstashOver(redis) };
@@ -149,57 +163,65 @@ for (const kind of ["limiter", "serverless limiter"]) {
   });
 }
 
+/** A value in Redis is "rules|states". Appends a rule to the first part, and a state of one number to the second. */
+function withNewerLimit(value: Buffer, rule: string): Buffer {
+  const bar = value.indexOf("|");
+  const newerState = Buffer.from(new Float64Array([7]).buffer);
+  return Buffer.concat([
+    value.subarray(0, bar),
+    Buffer.from(`;${rule}`),
+    value.subarray(bar),
+    newerState,
+  ]);
+}
+
 test("a count of a newer algorithm in Redis starts anew, with one warning", {
   skip: withoutRedis,
 }, async (context) => {
   const { client, url } = await redisWith(context);
   const name = "tidegate:v3:{fixed:ann}";
-  const newerState = Buffer.from(new Float64Array([7]).buffer);
   const newerRules = [
     // The leading digit announces the size of the state, so the other limits of the key can still be read.
     { rule: "1xy,5", used: 3 },
+    // Without it, the whole key starts anew.
     { rule: "xy,5", used: 0 },
   ];
   for (const { rule, used } of newerRules) {
     const { limiter, warnings } = watchedLimiter(context, { url });
-    const found = () =>
-      warnings.filter((one) => /^TIDEGATE_OTHER_VERSION .*newer algorithm/.test(one));
+    const newerAlgorithmWarnings = () =>
+      warnings.filter((warning) => /^TIDEGATE_OTHER_VERSION .*newer algorithm/.test(warning));
     await client.del(name);
     await limiter.check({ ...ANN, cost: 3 });
     await limiter.usage(ANN);
-    assert.deepEqual(found(), []);
+    assert.deepEqual(newerAlgorithmWarnings(), []);
 
-    // A value is "rules|states". Append the newer limit to both.
-    const value = (await client.getBuffer(name))!;
-    const bar = value.indexOf("|");
-    const parts = [
-      value.subarray(0, bar),
-      Buffer.from(`;${rule}`),
-      value.subarray(bar),
-      newerState,
-    ];
-    await client.set(name, Buffer.concat(parts));
+    await client.set(name, withNewerLimit((await client.getBuffer(name))!, rule));
 
     assert.equal((await limiter.usage(ANN)).limits[0]!.used, used);
     assert.equal((await limiter.check(ANN)).source, "store");
     assert.equal((await limiter.usage(ANN)).limits[0]!.used, used + 1);
-    assert.equal(found().length, 1, rule);
+    assert.equal(newerAlgorithmWarnings().length, 1, rule);
   }
 });
+
+// Gossip and peers
 
 /** The third byte is the version. */
 const newerMessage = (text: string) => Buffer.from(text, "base64").fill(255, 2, 3);
 
 test("gossip in a newer format is rejected, with one warning", async (context) => {
   const codes: string[] = [];
-  const b = openPeer(context, "b", undefined, { onWarning: ({ code }) => void codes.push(code) });
+  const peer = openPeer(context, "b", undefined, {
+    onWarning: ({ code }) => void codes.push(code),
+  });
 
-  for (const message of readSample("gossip-messages")) await b.receive(newerMessage(message));
+  for (const message of readSample("gossip-messages")) await peer.receive(newerMessage(message));
 
   assert.deepEqual(codes, ["TIDEGATE_OTHER_VERSION"]);
 });
 
 test("saved counts of gossip in a newer format are skipped, with a warning", async (context) => {
+  // A line has two fields, the first of which begins with "g", and then a message in Base64.
   const files = editCounts(readSample("gossip-files"), (line) =>
     line.replace(/(?<=^g\d+ \w+ ).*/, (message) => newerMessage(message).toString("base64")),
   );
@@ -223,6 +245,8 @@ test("a peer rejects a request of a newer kind", async () => {
   assert.match(response.toString(), /"error":.*transfer.* needs a newer version/);
   assert.deepEqual(asked, []);
 });
+
+// Changes, history and reports
 
 /** Edits the head and the pages of the changes, and gives the head the checksum of the new pages. */
 function editChanges(edit: Edit): DataFiles {
@@ -256,8 +280,8 @@ test("a change of a newer kind is reported, kept and passed on", {
   const settings = withRedis((await redisWith(context)).url);
 
   // The first node has the change from its file, and the second through Redis.
-  for (const own of [files, {}]) {
-    const node = await startWith(context, own, settings);
+  for (const nodeFiles of [files, {}]) {
+    const node = await startWith(context, nodeFiles, settings);
     await eventually(() =>
       assert.match(
         JSON.stringify(node.log.lines),
@@ -282,8 +306,8 @@ test("a step of history in a newer format is skipped, reported, and not replaced
 
   // The node may add a step that the sample lacks, but must keep each step that it found.
   const stored = await node.stop();
-  const found = Object.keys(files).filter((path) => path.startsWith("history"));
-  assert.deepEqual(new Set(found.map((path) => stored[path])), new Set([newer]));
+  const historyPaths = Object.keys(files).filter((path) => path.startsWith("history"));
+  assert.deepEqual(new Set(historyPaths.map((path) => stored[path])), new Set([newer]));
 });
 
 test("the status leaves out a node with a newer report, and says so", {
@@ -299,6 +323,10 @@ test("the status leaves out a node with a newer report, and says so", {
   });
 });
 
+// Clients
+
+const recordedResponses = () => readSample("client-calls").map(([, response]) => response);
+
 test("the service rejects a field or a call of a newer client, and takes nothing", async (context) => {
   const { http, client } = await startWith(context);
   const calls = [
@@ -313,7 +341,7 @@ test("the service rejects a field or a call of a newer client, and takes nothing
 });
 
 test("the client ignores new fields of an answer", async () => {
-  const responses = readSample("client-calls").map(([, response]) => response);
+  const responses = recordedResponses();
 
   await expectClientReads(
     responses.map((text) => text.replaceAll('"result":', '"new":1,"result":')),
@@ -321,7 +349,7 @@ test("the client ignores new fields of an answer", async () => {
 });
 
 test("the client warns about policies that it cannot read", async () => {
-  const responses = readSample("client-calls").map(([, response]) => response);
+  const responses = recordedResponses();
   const codes: string[] = [];
   const client = createClient({
     url: "http://service",
@@ -334,7 +362,7 @@ test("the client warns about policies that it cannot read", async () => {
 
   const decision = await client.check({ policy: "bucket", key: "ann", cost: 3 });
 
-  assert.equal(decision.remaining, 7);
+  assert.equal(decision.remaining, 7, "the recorded answer: 10 less 3");
   assert.deepEqual(codes, ["TIDEGATE_CLIENT_OUTDATED"]);
   await client.close();
 });

@@ -1,4 +1,7 @@
-// The formats of the service: its files, its changes and history in Redis, and the calls of clients and peers.
+// The formats of the service that outlast a process or pass between versions: its database, its changes and history in
+// Redis, and the calls of clients and peers. For each, record() returns a sample as this version writes it, and read()
+// proves that this version understands the sample of any version. Counts come from story.ts, and changes of policies
+// from writeChanges().
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -39,20 +42,27 @@ import {
 /** The rows of the database, by "table/key". */
 export type DataFiles = Record<string, string>;
 
-const ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'owner'
+const SELECT_ALL_ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'owner'
   UNION ALL SELECT 'counts/' || id, page FROM counts UNION ALL SELECT 'changes/' || id, page FROM changes
   UNION ALL SELECT 'history/' || name, step FROM history`;
 
-/** Starts a service on a database that has the given rows, and connects a client. */
-export async function startWith(context: Scope, files: DataFiles = {}, settings = {}) {
-  const directory = temporaryFolder("admin");
+/** Writes the rows into the database that a service with port 0 opens, and closes it again. */
+async function writeDatabase(directory: string, files: DataFiles) {
   const database = await new Database().open(join(directory, "port-0"), "");
   for (const [path, text] of Object.entries(files)) {
     const [table, key] = path.split("/") as [string, string];
+    // Only the table of counts has a column for a checksum.
     const checksum = table === "counts" ? `${crc32(text)},` : "";
     await database.write([`INSERT INTO ${table} VALUES (?, ${checksum} ?)`, key, text]);
   }
   await database.close();
+  return database;
+}
+
+/** Starts a service on a database that has the given rows, and connects a client. */
+export async function startWith(context: Scope, files: DataFiles = {}, settings = {}) {
+  const directory = temporaryFolder("admin");
+  const database = await writeDatabase(directory, files);
 
   const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
@@ -79,15 +89,17 @@ export async function startWith(context: Scope, files: DataFiles = {}, settings 
   /** Stops the service, and returns the rows of its database, or of a copy with this ending. */
   async function stop(ending = ""): Promise<DataFiles> {
     await node.service.drain();
-    return Object.fromEntries(query(database.path + ending, ROWS).map(Object.values));
+    return Object.fromEntries(query(database.path + ending, SELECT_ALL_ROWS).map(Object.values));
   }
   return { ...node, url, client, history, stop };
 }
 
-type Started = Awaited<ReturnType<typeof startWith>>;
+type StartedNode = Awaited<ReturnType<typeof startWith>>;
 
-/** One change of each kind, and an undo. */
-async function writeChanges(node: Started): Promise<void> {
+// The database, and Redis
+
+/** Makes nine changes, which include one of each kind and an undo. Then makes three checks for the history. */
+async function writeChanges(node: StartedNode): Promise<void> {
   const limits = [{ algorithm: "fixed-window", limit: 77, window: "1d" }];
   await node.call("PUT", "/policies/added", { definition: { limits } });
   await node.override({ key: "vip:*", limits }, "fixed");
@@ -97,10 +109,12 @@ async function writeChanges(node: Started): Promise<void> {
   await node.call("POST", "/policies/fixed/reset", { key: "nobody" });
   await node.override({ key: "10.0.0.0/8", unlimited: true }, "fixed");
   await node.override({ key: "kim", limits: [{ ...limits[0], name: "deal" }], only: true }, "saas");
+
+  // Of 77 units, the first and the second check take 75. The third is denied.
   for (const cost of [70, 5, 3]) await node.check("ann", cost, "added");
 }
 
-async function expectChanges({ client, changes, history, status }: Started): Promise<void> {
+async function expectChanges({ client, changes, history, status }: StartedNode): Promise<void> {
   await eventually(async () => {
     const { policies, gaps } = await history();
     const { allowed, denied } = policies.find(({ policy }) => policy === "added")!;
@@ -114,8 +128,9 @@ async function expectChanges({ client, changes, history, status }: Started): Pro
   assert.equal((await usage("fixed", "vip:1")).limits[0]!.limit, 77);
   assert.equal((await usage("saas", "bob")).plan, "pro");
   assert.equal((await usage("fixed", "eve")).blocked, true);
-  assert.equal((await usage("fixed", "sam")).blocked, false);
-  assert.ok((await client.peek({ policy: "fixed", key: "10.1.2.3", cost: 11 })).allowed);
+  assert.equal((await usage("fixed", "sam")).blocked, false, "that block was undone");
+  const beyondLimit = await client.peek({ policy: "fixed", key: "10.1.2.3", cost: 11 });
+  assert.ok(beyondLimit.allowed, "an unlimited key gets more than the policy's 10 units");
   assert.deepEqual(
     (await usage("saas", "kim")).limits.map(({ name }) => name),
     ["deal"],
@@ -173,6 +188,7 @@ export const redisOfServices: StoredFormat<RedisDump> = {
     await writeChanges(node);
     await node.status();
 
+    // Dump the report while the node runs, and the history after it has stopped.
     const live = await eventually(async () => {
       const dump = await dumpRedis(redis, "*{admin}:*");
       assert.match(Object.keys(dump).join(), /:nodes.*:report:/);
@@ -192,19 +208,21 @@ export const redisOfServices: StoredFormat<RedisDump> = {
 
 /** Lists the node of a dump's report as alive, since the list drops a node that has been silent for a minute. */
 export async function listNodeOf({ client }: RedisServer, dump: RedisDump) {
-  const key = Object.keys(dump).find((one) => one.includes(":report:"))!;
+  const key = Object.keys(dump).find((candidate) => candidate.includes(":report:"))!;
   const name = key.split(":report:")[1]!;
   await client.zadd("tidegate:{admin}:nodes", Date.now(), name);
   return { key, name };
 }
 
-async function expectReport(node: Started, redis: RedisServer, dump: RedisDump) {
+async function expectReport(node: StartedNode, redis: RedisServer, dump: RedisDump) {
   await eventually(async () => {
     const { name } = await listNodeOf(redis, dump);
     const { nodes } = await node.status();
-    assert.equal(nodes.find((one) => one.name === name)?.startedAt, START);
+    assert.equal(nodes.find((candidate) => candidate.name === name)?.startedAt, START);
   });
 }
+
+// The calls of clients
 
 /** The bodies of `POST /v1/batch`, which the clients of all languages use. */
 export const clientCalls: StoredFormat<[request: string, response: string][]> = {
@@ -246,6 +264,7 @@ export async function expectClientReads(responses: string[]): Promise<void> {
 
 const ANN = { policy: "fixed", key: "ann" };
 const HELD = { id: "job-1", ttl_ms: 60_000, requests: [{ ...ANN, cost: 2 }] };
+/** By method, a request. They run in this order on one service. */
 const GRPC_CALLS: Record<string, object> = {
   CheckLimit: { ...ANN, cost: 3, id: "order-1" },
   Reserve: HELD,
@@ -285,15 +304,17 @@ export const grpcCalls: StoredFormat<GrpcCall[]> = {
   },
   async read(context, calls) {
     const { grpc } = await startWith(context);
-    for (const [method, request, earlier, expected] of calls) {
-      const present = await grpc.callBytes(method, Buffer.from(request, "base64"));
+    for (const [method, request, recordedResponse, expected] of calls) {
+      const presentResponse = await grpc.callBytes(method, Buffer.from(request, "base64"));
       const { responseType } = typesOf(method);
-      for (const bytes of [Buffer.from(earlier, "base64"), present]) {
+      for (const bytes of [Buffer.from(recordedResponse, "base64"), presentResponse]) {
         assert.partialDeepStrictEqual(responseType.decode(bytes).toJSON(), expected);
       }
     }
   },
 };
+
+// The calls of peers
 
 /** Returns a peer whose requests go to `request`, and the function that serves those of others. */
 export function openAdminPeer(request = async (_: Uint8Array): Promise<Uint8Array> => Buffer.of()) {

@@ -1,5 +1,6 @@
-// The calls that all samples were recorded from, and the counts that every later version must find in them. The samples
-// stay as they are, so change neither the policies nor the expectations.
+// The story is a fixed series of calls that leaves every kind of state in a store. Each version has recorded samples of
+// its stored formats after writeStory(), and every later version must pass expectStory() on them. The samples stay as
+// they are, so change neither the policies, nor the calls, nor the expectations.
 
 import assert from "node:assert/strict";
 import type { Clock, Limiter, PolicyOptions } from "tidegate";
@@ -13,8 +14,8 @@ export function runningClock(laterMs = 0): Clock {
   return { now: () => Math.floor(1_000 * (startMs + performance.now())) };
 }
 
-const DAY = { limit: 10, window: "1d" };
-const FIXED = { algorithm: "fixed-window", ...DAY } as const;
+const TEN_A_DAY = { limit: 10, window: "1d" };
+const FIXED = { algorithm: "fixed-window", ...TEN_A_DAY } as const;
 const BILLED = {
   algorithm: "calendar-window",
   name: "period",
@@ -23,11 +24,11 @@ const BILLED = {
   keepPrevious: true,
 } as const;
 
-/** Gossip has only these. */
+/** The policies that gossip supports: nodes can divide their limits among them. */
 export const DIVISIBLE: Record<string, PolicyOptions> = {
   bucket: { limits: [{ algorithm: "token-bucket", capacity: 10, refill: "7/d" }] },
   fixed: { limits: [FIXED] },
-  sliding: { limits: [{ algorithm: "sliding-window", ...DAY, limit: 30 }] },
+  sliding: { limits: [{ algorithm: "sliding-window", ...TEN_A_DAY, limit: 30 }] },
   month: {
     limits: [{ algorithm: "calendar-window", limit: 10, per: "month", timeZone: "Europe/Berlin" }],
   },
@@ -35,7 +36,7 @@ export const DIVISIBLE: Record<string, PolicyOptions> = {
 
 const COUNTING: Record<string, PolicyOptions> = {
   ...DIVISIBLE,
-  log: { limits: [{ algorithm: "sliding-log", ...DAY }] },
+  log: { limits: [{ algorithm: "sliding-log", ...TEN_A_DAY }] },
   leaky: { limits: [{ algorithm: "leaky-bucket", queue: 10, rate: "7/d" }] },
 };
 
@@ -51,13 +52,15 @@ export const POLICIES: Record<string, PolicyOptions> = {
   },
 };
 
-/** Stores escape the second, and hash the third. */
+/** A plain key, one that stores must escape, and one so long that they hash it. */
 const KEYS = ["ann", "ü%}:", "x".repeat(300)];
 
-const ONCE = { policy: "fixed", key: "once", cost: 2 };
+const HOUR_MS = 3_600_000;
+
+const WITH_ID = { policy: "fixed", key: "once", cost: 2 };
 const JOB = { policy: "bucket", key: "job", cost: 5 };
 const REFUNDED = { policy: "refunds", key: "ann", cost: 3 };
-const MOVED = { policy: "billing", key: "ann", plan: "moved" };
+const ON_MOVED_PERIOD = { policy: "billing", key: "ann", plan: "moved" };
 const PERMIT = { policy: "permits", key: "job", cost: 1 };
 
 async function usageOf(limiter: Limiter, request: { policy: string; key: string; plan?: string }) {
@@ -66,65 +69,84 @@ async function usageOf(limiter: Limiter, request: { policy: string; key: string;
   return { used: limits[0]?.used, held: limits[0]?.held };
 }
 
-/** The part of the story that gossip has. */
+/** Takes 3 units from each key under each policy. By default, this is the part of the story that gossip supports. */
 export async function writeCounts(limiter: Limiter, policies = DIVISIBLE): Promise<void> {
-  for (const policy of Object.keys(policies))
+  for (const policy of Object.keys(policies)) {
     for (const key of KEYS) assert.ok((await limiter.check({ policy, key, cost: 3 })).allowed);
+  }
 }
 
 export async function expectCounts(limiter: Limiter, policies = DIVISIBLE): Promise<void> {
-  for (const policy of Object.keys(policies))
-    for (const key of KEYS)
-      assert.deepEqual(
-        await usageOf(limiter, { policy, key }),
-        { used: 3, held: 0 },
-        `${policy} ${key}`,
-      );
+  for (const policy of Object.keys(policies)) {
+    for (const key of KEYS) {
+      const usage = await usageOf(limiter, { policy, key });
+      assert.deepEqual(usage, { used: 3, held: 0 }, `${policy} ${key}`);
+    }
+  }
 }
 
 export async function writeStory(limiter: Limiter): Promise<void> {
   await writeCounts(limiter, COUNTING);
 
-  await limiter.check(ONCE, { id: "order-1" });
+  // Ids, open reservations and a block.
+  await limiter.check(WITH_ID, { id: "order-1" });
   await limiter.reserve(JOB, { id: "job-1", ttl: "1h" });
   await limiter.reserve(PERMIT, { id: "job-2", ttl: "1h" });
   await limiter.block({ policy: "fixed", key: "blocked" }, "1h");
 
+  // A unit, a change of plan, and a billing period that moves.
   await limiter.check({ policy: "ai", key: "ann", cost: { tokens: 7 } });
   await limiter.check({ policy: "saas", key: "ann", cost: 4 });
   await limiter.check({ policy: "saas", key: "ann", cost: 1, plan: "pro" });
   await limiter.check({ policy: "billing", key: "ann", cost: 4 });
-  await limiter.check(MOVED);
+  await limiter.check(ON_MOVED_PERIOD);
 
-  // The ledger keeps the position of a refund while earlier and later units are in use.
+  // Three times 3 units, of which the middle ones are given back. The store must remember the position of that refund.
   await limiter.check(REFUNDED);
   for (const id of ["job-3", "job-4"]) await limiter.reserve(REFUNDED, { id, ttl: "1h" });
-  await limiter.settle({ id: "job-3", ttlMs: 3_600_000, requests: [REFUNDED] }, 0);
+  await limiter.settle({ id: "job-3", ttlMs: HOUR_MS, requests: [REFUNDED] }, 0);
 }
 
 /** Asserts that the limiter has the counts of `writeStory`. Call it only once: it changes them. */
 export async function expectStory(limiter: Limiter): Promise<void> {
   await expectCounts(limiter, COUNTING);
+  await expectIdsAndBlock(limiter);
+  await expectUnitsAndPlans(limiter);
+  await expectMovedPeriod(limiter);
+  await expectRefund(limiter);
+}
 
-  await limiter.check(ONCE, { id: "order-1" });
-  assert.deepEqual(await usageOf(limiter, ONCE), { used: 2, held: 0 }, "a repeated id counts once");
+async function expectIdsAndBlock(limiter: Limiter): Promise<void> {
+  await limiter.check(WITH_ID, { id: "order-1" });
+  assert.deepEqual(
+    await usageOf(limiter, WITH_ID),
+    { used: 2, held: 0 },
+    "a repeated id counts once",
+  );
 
   assert.deepEqual(await usageOf(limiter, JOB), { used: 0, held: 5 });
   assert.deepEqual(await usageOf(limiter, PERMIT), { used: 0, held: 1 });
-  await limiter.settle({ id: "job-1", ttlMs: 3_600_000, requests: [JOB] }, 1);
-  await limiter.settle({ id: "job-2", ttlMs: 3_600_000, requests: [PERMIT] });
+  await limiter.settle({ id: "job-1", ttlMs: HOUR_MS, requests: [JOB] }, 1);
+  await limiter.settle({ id: "job-2", ttlMs: HOUR_MS, requests: [PERMIT] });
   assert.deepEqual(await usageOf(limiter, JOB), { used: 1, held: 0 });
   assert.deepEqual(await usageOf(limiter, PERMIT), { used: 0, held: 0 });
 
   const blocked = await limiter.check({ policy: "fixed", key: "blocked" });
-  assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: 3_600_000 });
+  assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: HOUR_MS });
+}
 
+async function expectUnitsAndPlans(limiter: Limiter): Promise<void> {
   assert.deepEqual(await usageOf(limiter, { policy: "ai", key: "ann" }), { used: 7, held: 0 });
   assert.equal((await limiter.usage({ policy: "saas", key: "ann" })).plan, "pro");
+
+  // Of 10 units in a day, the story took 4, and this check takes one.
   const { remaining } = await limiter.check({ policy: "saas", key: "ann" });
   assert.equal(remaining, 5, "the count of a limit that was not in force");
+}
 
-  const { used, previous, periodEnd, resetAt } = (await limiter.usage(MOVED)).limits[0]!;
+async function expectMovedPeriod(limiter: Limiter): Promise<void> {
+  // The story took 4 units in February, and one more after the period had moved to begin on the 15th.
+  const { used, previous, periodEnd, resetAt } = (await limiter.usage(ON_MOVED_PERIOD)).limits[0]!;
   assert.deepEqual(
     { used, previous, periodEnd, resetAt },
     {
@@ -135,8 +157,10 @@ export async function expectStory(limiter: Limiter): Promise<void> {
     },
     "the units from before a move keep their end",
   );
+}
 
+async function expectRefund(limiter: Limiter): Promise<void> {
   assert.deepEqual(await usageOf(limiter, REFUNDED), { used: 3, held: 3 });
-  await limiter.settle({ id: "job-4", ttlMs: 3_600_000, requests: [REFUNDED] }, 1);
+  await limiter.settle({ id: "job-4", ttlMs: HOUR_MS, requests: [REFUNDED] }, 1);
   assert.deepEqual(await usageOf(limiter, REFUNDED), { used: 4, held: 0 });
 }

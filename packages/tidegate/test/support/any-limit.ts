@@ -1,4 +1,5 @@
-// Random limits of every algorithm, for properties that all of them share.
+// Random limits of every algorithm, for properties that all of them share. Most are small, so that a short history
+// exhausts them. A hard limit denies a request that exceeds it, and a soft one lets it pass.
 
 import {
   type AlgorithmName,
@@ -13,38 +14,43 @@ import {
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 
+const DAY_MS = 86_400_000;
+
 const unitsArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 6 },
   { arbitrary: fc.integer({ min: 13, max: 1_000_000 }), weight: 1 },
 );
 
 /** Windows in milliseconds. Many are no multiple of any rate's period. */
-const windowArbitrary = fc.oneof(
-  fc.constantFrom(1, 1_000, 60_000, 3_600_000, 86_400_000),
+const windowMsArbitrary = fc.oneof(
+  fc.constantFrom(1, 1_000, 60_000, 3_600_000, DAY_MS),
   fc.integer({ min: 1, max: 100_000 }),
 );
 
-const softArbitrary = (soft: boolean | undefined) =>
-  soft === undefined
-    ? fc.oneof(
-        { arbitrary: fc.constant(false), weight: 4 },
-        { arbitrary: fc.constant(true), weight: 1 },
-      )
-    : fc.constant(soft);
+const durationArbitrary = windowMsArbitrary.map((ms) => `${ms}ms`);
 
-/** Rates at which a bucket is full again within a month. */
+/** Unless the caller chooses, one limit in five is soft. */
+function softArbitrary(soft: boolean | undefined): fc.Arbitrary<boolean> {
+  if (soft !== undefined) return fc.constant(soft);
+  return fc.oneof(
+    { arbitrary: fc.constant(false), weight: 4 },
+    { arbitrary: fc.constant(true), weight: 1 },
+  );
+}
+
+/** Rates at which a bucket is full again within a month. 999,983 is prime, so its rates do not reduce. */
 const rateArbitrary = fc
   .record({
     capacity: unitsArbitrary,
     units: fc.constantFrom(1, 2, 3, 7, 100, 999_983),
-    periodMs: windowArbitrary,
+    periodMs: windowMsArbitrary,
   })
-  .filter(({ capacity, units, periodMs }) => (capacity / units) * periodMs <= 30 * 86_400_000);
+  .filter(({ capacity, units, periodMs }) => (capacity / units) * periodMs <= 30 * DAY_MS);
 
-function windowsArbitrary(soft: boolean | undefined) {
+function windowOptionsArbitrary(soft: boolean | undefined) {
   return fc.record({
     limit: unitsArbitrary,
-    window: windowArbitrary.map((ms) => `${ms}ms`),
+    window: durationArbitrary,
     soft: softArbitrary(soft),
   });
 }
@@ -68,9 +74,9 @@ export function limitArbitraries(
     "leaky-bucket": rateArbitrary.map(({ capacity, units, periodMs }) => {
       return leakyBucket({ queue: capacity - 1, rate: `${units}/${periodMs}ms` });
     }),
-    "fixed-window": windowsArbitrary(soft).map((rule) => fixedWindow(rule)),
-    "sliding-window": windowsArbitrary(soft).map((rule) => slidingWindow(rule)),
-    "sliding-log": windowsArbitrary(soft).map((rule) => slidingLog(rule)),
+    "fixed-window": windowOptionsArbitrary(soft).map((rule) => fixedWindow(rule)),
+    "sliding-window": windowOptionsArbitrary(soft).map((rule) => slidingWindow(rule)),
+    "sliding-log": windowOptionsArbitrary(soft).map((rule) => slidingLog(rule)),
     "calendar-window": fc
       .record({
         limit: unitsArbitrary,
@@ -80,7 +86,7 @@ export function limitArbitraries(
       })
       .map((rule) => calendarWindow(rule)),
     concurrency: fc
-      .record({ limit: unitsArbitrary, ttl: windowArbitrary.map((ms) => `${ms}ms`) })
+      .record({ limit: unitsArbitrary, ttl: durationArbitrary })
       .map((rule) => concurrency(rule)),
   };
 }

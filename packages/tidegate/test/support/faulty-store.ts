@@ -1,5 +1,5 @@
-// A shared store that fails on command: it rejects, or hangs and then finishes late or never. Keeps its data in memory,
-// on one node or on one for each first letter of a key.
+// A shared store that fails on command: it rejects, or hangs and then finishes late or never. It decides in memory,
+// behind a simulated network. With `cluster`, the first letter of a key names its node, and each node can fail alone.
 
 import { type Decision, TidegateError } from "tidegate";
 import { InMemory, type Policy } from "tidegate/internal";
@@ -15,7 +15,7 @@ export type FaultyStore = SharedTestStore & Controls;
 interface Controls {
   /** Sets the results of calls from now on, for one node or, by default, for all. */
   set(mode: Mode, node?: string): void;
-  /** All calls in order: "check", "take", "settle", "ping", ..., followed by a colon and the node. */
+  /** The calls in order, such as "check". In a Cluster, with the node: "check:a", or "ping:" for none. */
   readonly calls: string[];
   /** Number of unanswered calls. */
   readonly hanging: number;
@@ -25,21 +25,29 @@ interface Controls {
   lose(): void;
   /** The limiters that announced themselves, and for how long. */
   readonly announced: [limiter: string, ttlMs: number][];
-  /** Number of nodes that the store reports. */
+  /** The number of limiters that the store reports in its answer to an announcement. */
   nodes: number;
   /** Delays the calls that succeed. */
   delay?: ((answer: () => void) => void) | undefined;
 }
 
+const nodeOfKey = (key: string) => key[0]!;
+
 /** Creates the network between a limiter and the nodes. Each call ends by the mode of its node. */
-function createNetwork(cluster: boolean, schedule: (answer: () => void) => void) {
+function createNetwork({
+  cluster,
+  schedule,
+}: {
+  cluster: boolean;
+  schedule: (answer: () => void) => void;
+}) {
   const modes = new Map<string, Mode>();
   const calls: string[] = [];
   let defaultMode: Mode = "up";
   const hung: { readonly answer: () => void; readonly fail: () => void }[] = [];
 
-  function call<T>(what: string, node: string, work: () => T): Promise<T> {
-    calls.push(cluster ? `${what}:${node}` : what);
+  function call<T>(kind: string, node: string, work: () => T): Promise<T> {
+    calls.push(cluster ? `${kind}:${node}` : kind);
     const mode = modes.get(node) ?? defaultMode;
     return new Promise((resolve, reject) => {
       const fail = () => {
@@ -76,13 +84,14 @@ function createNetwork(cluster: boolean, schedule: (answer: () => void) => void)
   };
 }
 
-/** Creates the store. */
+/** Creates a store whose nodes are all up. */
 export function createFaultyStore(clock: ManualClock, { cluster = false } = {}): FaultyStore {
   const memory = new InMemory({ clock });
-  const { call, calls, hanging, thaw, lose, set } = createNetwork(cluster, (answer) =>
-    store.delay ? store.delay(answer) : answer(),
-  );
-  const nodeOf = (_policy: Policy, key: string) => key[0]!;
+  const { call, calls, hanging, thaw, lose, set } = createNetwork({
+    cluster,
+    schedule: (answer) => (store.delay ? store.delay(answer) : answer()),
+  });
+  const nodeOf = (_policy: Policy, key: string) => nodeOfKey(key);
   const fromStore = (decision: Decision): Decision => ({ ...decision, source: "store" });
 
   const store: FaultyStore = asShared<StandIn & Controls>({
@@ -96,20 +105,21 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
     thaw,
     lose,
     ...(cluster ? { nodeOf } : {}),
-    check: (part) => call("check", part.key[0]!, () => fromStore(memory.check(part))),
-    peek: (part) => call("peek", part.key[0]!, () => fromStore(memory.peek(part))),
-    run(work) {
-      const { key } = "parts" in work ? work.parts[0]! : work.part;
-      return call(work.kind, key[0]!, () => {
-        const outcome = memory.run(work);
+    check: (part) => call("check", nodeOfKey(part.key), () => fromStore(memory.check(part))),
+    peek: (part) => call("peek", nodeOfKey(part.key), () => fromStore(memory.peek(part))),
+    run(command) {
+      const { key } = "parts" in command ? command.parts[0]! : command.part;
+      return call(command.kind, nodeOfKey(key), () => {
+        const outcome = memory.run(command);
         return {
           ...outcome,
           decision: fromStore(outcome.decision),
-          decisions: outcome.decisions.map((one) => fromStore(one!)),
+          decisions: outcome.decisions.map((decision) => fromStore(decision!)),
         };
       });
     },
-    split: (parts) => (cluster ? [...Map.groupBy(parts, ({ key }) => key[0]).values()] : [parts]),
+    split: (parts) =>
+      cluster ? [...Map.groupBy(parts, ({ key }) => nodeOfKey(key)).values()] : [parts],
     ping: (node?: string) => call("ping", node ?? "", () => {}),
     announce(limiter, ttlMs, roster) {
       return call("announce", "", () => {

@@ -1,3 +1,6 @@
+// A timer whose time passes only when a test says so, and settled(), which waits for the promises that a step has
+// started.
+
 import type { Timer } from "tidegate/internal";
 import type { ManualClock } from "./manual-clock.ts";
 
@@ -11,20 +14,20 @@ export interface ManualTimer extends Timer {
   readonly size: number;
 }
 
-interface Due {
+interface PendingTimer {
   readonly atUs: number;
   readonly work: () => void;
 }
 
 /**
  * Creates a timer that moves `clock`.
- * @param idle waits for the effects of a timer.
+ * @param idle waits for the effects of a timer. Pass another function if they include real I/O.
  */
 export function createManualTimer(clock: ManualClock, idle = settled): ManualTimer {
-  const waiting = new Set<Due>();
+  const waiting = new Set<PendingTimer>();
   /** Returns the earliest timer that is due by `endUs`; of several at one instant, the one that was set first. */
-  const nextBefore = (endUs: number) => {
-    let next: Due | undefined;
+  const earliestDueBy = (endUs: number) => {
+    let next: PendingTimer | undefined;
     for (const due of waiting) {
       if (due.atUs <= endUs && (next === undefined || due.atUs < next.atUs)) next = due;
     }
@@ -40,8 +43,9 @@ export function createManualTimer(clock: ManualClock, idle = settled): ManualTim
     async advanceMs(milliseconds) {
       const endUs = clock.now() + milliseconds * 1_000;
       await idle();
-      for (let due = nextBefore(endUs); due !== undefined; due = nextBefore(endUs)) {
+      for (let due = earliestDueBy(endUs); due !== undefined; due = earliestDueBy(endUs)) {
         waiting.delete(due);
+        // A test may have moved the clock past this timer. Never move it back for that.
         clock.setUs(Math.max(clock.now(), due.atUs));
         due.work();
         await idle();
@@ -49,7 +53,7 @@ export function createManualTimer(clock: ManualClock, idle = settled): ManualTim
       clock.setUs(endUs);
     },
     advanceToNext() {
-      const atUs = nextBefore(Number.POSITIVE_INFINITY)?.atUs ?? 0;
+      const atUs = earliestDueBy(Number.POSITIVE_INFINITY)?.atUs ?? 0;
       return this.advanceMs(Math.ceil(Math.max(atUs - clock.now(), 0) / 1_000));
     },
     get size() {

@@ -1,5 +1,6 @@
-// A shared store for limiters with any coordination. Keeps its data in memory, has slots like a Cluster, and fails on
-// command.
+// A stand-in for Redis, for limiters with any coordination. It decides in memory, and can divide keys into slots like a
+// Cluster. Its run() records each command, and fails as the test has scripted in `endings`. Plain checks and peeks
+// always succeed.
 
 import { type Decision, TidegateError } from "tidegate";
 import { type Command, InMemory } from "tidegate/internal";
@@ -9,28 +10,31 @@ import type { ManualClock } from "./manual-clock.ts";
 /** The store, and its controls. */
 export type SharedStore = SharedTestStore & Controls;
 
+/** A "lost" command fails without an effect. A "late" one takes effect and then fails, like a lost response. */
+type Ending = "ok" | "lost" | "late";
+
 interface Controls {
-  /** All calls so far, in order. */
+  /** All commands of run() so far, in order. */
   readonly works: Command[];
-  /**
-   * Results of the next calls, in order: "ok"; "lost", which has no effect and fails; "late", which takes effect and
-   * fails, like a lost response. When the list is empty, calls succeed.
-   */
-  readonly endings: ("ok" | "lost" | "late")[];
+  /** How the next commands end, in order. When the list is empty, they succeed. */
+  readonly endings: Ending[];
 }
 
 const storeFailure = (): Error => {
   return new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: test");
 };
 
-/** Creates the store. If `slots` is set, keys with different first letters are in different slots. */
+/**
+ * Creates the store. With `slots`, keys with different first letters are in different slots. `fail` creates the error
+ * of a failed command.
+ */
 export function createSharedStore(
   clock: ManualClock,
   { slots = false, fail = storeFailure } = {},
 ): SharedStore {
   const memory = new InMemory({ clock });
   const works: Command[] = [];
-  const endings: Controls["endings"] = [];
+  const endings: Ending[] = [];
   const fromStore = (decision: Decision): Decision => ({ ...decision, source: "store" });
 
   return asShared<StandIn & Controls>({
@@ -38,17 +42,17 @@ export function createSharedStore(
     endings,
     check: async (part) => fromStore(memory.check(part)),
     peek: async (part) => fromStore(memory.peek(part)),
-    async run(work) {
-      works.push(work);
+    async run(command) {
+      works.push(command);
       const ending = endings.shift() ?? "ok";
       if (ending === "lost") throw fail();
 
-      const outcome = memory.run(work);
+      const outcome = memory.run(command);
       if (ending === "late") throw fail();
       return {
         ...outcome,
         decision: fromStore(outcome.decision),
-        decisions: outcome.decisions.map((one) => fromStore(one!)),
+        decisions: outcome.decisions.map((decision) => fromStore(decision!)),
       };
     },
     split(parts) {

@@ -1,5 +1,6 @@
-// One key of a policy in a memory store on a manual clock, used by checks or, for policies with permits, by acquire.
-// And a key with visible state, for tests of times that decisions round or leave out.
+// Two ways to test an algorithm on a single key. A TestKey goes through a memory store on a manual clock, and returns
+// the decisions that a user would see. An OpenKey calls the algorithm directly, and shows its state and its exact times
+// in microseconds, which decisions round or leave out.
 
 import type { Decision, Limit, PolicyOptions } from "tidegate";
 import { InMemory, type Outcome } from "tidegate/internal";
@@ -39,7 +40,7 @@ export function createTestKey(
   // Without the sweep the store keeps unused states until the clock steps back, like an open key.
   const store = new InMemory({ clock, sweepSlots: 0 });
   const policy = createPolicy("api", { ...settings, limits });
-  let permits = 0;
+  let permitCount = 0;
 
   function keyOf(key: string): TestKey {
     const part = (cost: number) => ({ policy, key, cost });
@@ -47,8 +48,8 @@ export function createTestKey(
       clock,
       check(cost) {
         if (!policy.hasPermits) return store.check({ policy, key, cost });
-        permits += 1;
-        return store.run({ kind: "take", parts: [part(cost)], permit: `p${permits}` }).decision;
+        permitCount += 1;
+        return store.run({ kind: "take", parts: [part(cost)], permit: `p${permitCount}` }).decision;
       },
       peek(cost) {
         const { limits: _limits, ...decision } = store.peek({ policy, key, cost });
@@ -91,7 +92,9 @@ export interface OpenKey {
   waitUs(now: number, cost: number): number;
   /** Takes the units if they are available. */
   take(now: number, cost: number, permit?: string): boolean;
+  /** Takes the units even if they are not available. */
   charge(now: number, units: number): void;
+  /** Gives units back, as a refund or a settlement does. */
   give(now: number, units: number, takenAt?: number): void;
   used(now: number): number;
   resetUs(now: number): number;
@@ -102,32 +105,39 @@ export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
   const state = freshState([numbersOf(limit)], 0);
   const { numbers } = state;
   const waits = new Float64Array(1);
+  const stateAt = (now: number) => ({ ...state, now });
+
   const key = {
     limit,
     numbers,
     log: state.entries?.[0] as EntryLog,
     waitUs(now: number, cost: number) {
-      peek([numbersOf(key.limit)], { ...state, now }, cost, waits);
+      peek([numbersOf(key.limit)], stateAt(now), cost, waits);
       return waits[0]!;
     },
     take(now: number, cost: number, permit = "p") {
       const isAvailable = key.waitUs(now, cost) === 0;
-      if (isAvailable) takeFrom([numbersOf(key.limit)], { ...state, now }, { cost, permit });
+      if (isAvailable) takeFrom([numbersOf(key.limit)], stateAt(now), { cost, permit });
       return isAvailable;
     },
-    charge: (now: number, units: number) =>
-      chargeTo([numbersOf(key.limit)], { ...state, now }, units),
+    charge: (now: number, units: number) => chargeTo([numbersOf(key.limit)], stateAt(now), units),
     give(now: number, units: number, takenAt = Number.POSITIVE_INFINITY) {
-      giveBack([numbersOf(key.limit)], { ...state, now }, { units, takenAt });
+      giveBack([numbersOf(key.limit)], stateAt(now), { units, takenAt });
     },
     used(now: number) {
-      key.waitUs(now, 0);
-      return consumed(numbersOf(key.limit), { ...state, now });
+      advanceTo(now);
+      return consumed(numbersOf(key.limit), stateAt(now));
     },
     resetUs(now: number) {
-      key.waitUs(now, 0);
-      return longestReset([numbersOf(key.limit)], { ...state, now });
+      advanceTo(now);
+      return longestReset([numbersOf(key.limit)], stateAt(now));
     },
   };
+
+  /** Brings the state up to date, as every peek does. */
+  function advanceTo(now: number): void {
+    key.waitUs(now, 0);
+  }
+
   return key;
 }

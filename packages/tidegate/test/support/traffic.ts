@@ -12,51 +12,63 @@ export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000 + 123;
 /** Histories with windows of a century end here, so that the time a century later is still exact in a double. */
 const END_US = Date.UTC(2100, 0, 1) * 1_000;
 
-/** Requests of one cost at one instant. */
-export interface Burst {
-  /** How long after the burst before, in windows, and in the time that one unit of a bucket takes. */
+/** The time of a burst, relative to the one before. The fields apply in this order. */
+interface When {
+  /** A pause in windows of the limit. It may be a fraction. */
   readonly windows: number;
+  /** A further pause, in the time that one unit takes to return. */
   readonly units: number;
-  /** Whether at the next boundary from then on. */
+  /** Whether the pause goes on until the next window begins. */
   readonly aligned: boolean;
-  /** And how many microseconds after that. */
+  /** A last shift, in microseconds. */
   readonly us: number;
-  /** The cost: a share of the limit, and units more. */
+}
+
+/** The cost of a request: a `share` of the limit, plus `cost` units. */
+interface Cost {
   readonly share: number;
   readonly cost: number;
+}
+
+/** Requests of one cost at one instant. */
+export interface Burst extends When, Cost {
   readonly times: number;
 }
 
-type When = Pick<Burst, "windows" | "units" | "aligned" | "us">;
-type Cost = Pick<Burst, "share" | "cost">;
-
-const NOW: When = { windows: 0, units: 0, aligned: false, us: 0 };
+const NO_PAUSE: When = { windows: 0, units: 0, aligned: false, us: 0 };
 /** A microsecond before an instant, the instant itself, or a microsecond after it. */
-const beside = fc.integer({ min: -1, max: 1 });
+const offByOneUs = fc.integer({ min: -1, max: 1 });
 
 const whenArbitrary: fc.Arbitrary<When> = fc.oneof(
-  { arbitrary: fc.constant(NOW), weight: 2 },
-  { arbitrary: fc.integer({ min: 1, max: 2_000 }).map((us) => ({ ...NOW, us })), weight: 1 },
+  { arbitrary: fc.constant(NO_PAUSE), weight: 2 },
+  // Up to two milliseconds.
+  { arbitrary: fc.integer({ min: 1, max: 2_000 }).map((us) => ({ ...NO_PAUSE, us })), weight: 1 },
+  // Until a few units have returned.
   {
     arbitrary: fc
-      .record({ units: fc.integer({ min: 1, max: 4 }), us: beside })
-      .map((part) => ({ ...NOW, ...part })),
+      .record({ units: fc.integer({ min: 1, max: 4 }), us: offByOneUs })
+      .map((part) => ({ ...NO_PAUSE, ...part })),
     weight: 2,
   },
+  // A fraction of a window.
   {
-    arbitrary: fc.integer({ min: 1, max: 999 }).map((part) => ({ ...NOW, windows: part / 1_000 })),
+    arbitrary: fc
+      .integer({ min: 1, max: 999 })
+      .map((part) => ({ ...NO_PAUSE, windows: part / 1_000 })),
     weight: 3,
   },
+  // Until a window begins.
   {
     arbitrary: fc
-      .record({ windows: fc.integer({ min: 0, max: 2 }), us: beside })
-      .map((part) => ({ ...NOW, ...part, aligned: true })),
+      .record({ windows: fc.integer({ min: 0, max: 2 }), us: offByOneUs })
+      .map((part) => ({ ...NO_PAUSE, ...part, aligned: true })),
     weight: 2,
   },
+  // Whole windows.
   {
     arbitrary: fc
-      .record({ windows: fc.integer({ min: 1, max: 3 }), us: beside })
-      .map((part) => ({ ...NOW, ...part })),
+      .record({ windows: fc.integer({ min: 1, max: 3 }), us: offByOneUs })
+      .map((part) => ({ ...NO_PAUSE, ...part })),
     weight: 1,
   },
 );
@@ -68,6 +80,7 @@ const costArbitrary: fc.Arbitrary<Cost> = fc.oneof(
     arbitrary: fc.integer({ min: 1, max: 10 }).map((tenths) => ({ share: tenths / 10, cost: 0 })),
     weight: 3,
   },
+  // The whole limit, or one unit too many.
   { arbitrary: fc.integer({ min: 0, max: 1 }).map((cost) => ({ share: 1, cost })), weight: 1 },
 );
 
@@ -114,7 +127,9 @@ export function instantOf({ windows, units, aligned, us }: When, limit: Limit, n
 export function boundaryFrom(limit: Limit, now: number): number {
   if (limit.algorithm === "calendar-window") {
     const boundaries = numbersOf(limit).calendar.boundariesAround(now);
-    return boundaries[1] === now ? now : boundaries[2]!;
+    const periodStart = boundaries[1];
+    const periodEnd = boundaries[2]!;
+    return periodStart === now ? now : periodEnd;
   }
 
   const { windowUs } = numbersOf(limit);
@@ -131,12 +146,12 @@ export interface AllowedRequest {
 export function busiestSpan(requests: readonly AllowedRequest[], spanUs: number): number {
   let busiest = 0;
   let sum = 0;
-  let first = 0;
+  let oldestInSpan = 0;
   for (const { at, cost } of requests) {
     sum += cost;
-    while (requests[first]!.at <= at - spanUs) {
-      sum -= requests[first]!.cost;
-      first += 1;
+    while (requests[oldestInSpan]!.at <= at - spanUs) {
+      sum -= requests[oldestInSpan]!.cost;
+      oldestInSpan += 1;
     }
     busiest = Math.max(busiest, sum);
   }

@@ -1,4 +1,8 @@
 // Faults of several servers: masters that fail behind Sentinels or in a Cluster, and slots that move while in use.
+//
+// A fault opens a scene: servers, with a begin() that causes the fault and an end() that repairs it. `leaves` says how
+// many decisions the store still makes meanwhile: "all", "some", or none ("down"). `losses` says how often its counts
+// may be lost.
 
 import { eventually } from "tidegate-test-support/eventually";
 import {
@@ -18,22 +22,24 @@ import { HOT_KEY, MODES, POOL_KEYS, policyName, SUM_KEY, sumPolicyName } from ".
 import { pass } from "../run-fault.ts";
 
 const SLOTS = 16_384;
+/** Without this, a Cluster that lacks one master refuses the keys of the others too. */
+const SERVE_REMAINING_SLOTS = ["--cluster-require-full-coverage", "no"];
 
 /** After this silence the Sentinel takes a master for dead. */
 const DOWN_AFTER_MS = 1_000;
 
 /** A master and its replica, and a Sentinel that promotes it. */
 async function openSentinelFailover(): Promise<Scene> {
-  const { master, replica, sentinel: watcher, url, stop } = await startWatched(DOWN_AFTER_MS);
+  const { master, replica, sentinel, url, stop } = await startWatched(DOWN_AFTER_MS);
   return {
     connection: { kind: "url", url },
     begin: () => master.stop(),
     async end() {
       await waitForRole(replica, "master");
-      // Wait until the Sentinel has noticed the failure.
+      // Wait until the Sentinel sends clients to the new master.
       await eventually(async () => {
         const ask = ["GET-MASTER-ADDR-BY-NAME", "main"] as const;
-        const [, port] = (await watcher.client.call("SENTINEL", ...ask)) as string[];
+        const [, port] = (await sentinel.client.call("SENTINEL", ...ask)) as string[];
         if (port !== String(replica.port)) throw new Error(`the master is at ${port}`);
       });
     },
@@ -56,9 +62,9 @@ function isOnFirstMaster(policy: string, key: string): boolean {
 /** One of three masters is killed, and comes back with its data; the others go on without it. */
 async function openLostMaster(): Promise<Scene> {
   const directories = [0, 1, 2].map(() => temporaryFolder("cluster"));
-  const cluster = await startRedisCluster((place) => {
-    const data = ["--dir", directories[place]!, "--appendonly", "yes", "--appendfsync", "no"];
-    return ["--cluster-require-full-coverage", "no", ...data];
+  const cluster = await startRedisCluster((masterIndex) => {
+    const data = ["--dir", directories[masterIndex]!, "--appendonly", "yes", "--appendfsync", "no"];
+    return [...SERVE_REMAINING_SLOTS, ...data];
   });
 
   return {
@@ -77,7 +83,7 @@ async function waitForAllSlots(nodes: readonly RedisServer[]): Promise<void> {
   await eventually(async () => {
     for (const { client } of nodes) {
       const info = String(await client.call("CLUSTER", "INFO"));
-      if (!info.includes("cluster_state:ok") || !info.includes("cluster_slots_ok:16384")) {
+      if (!info.includes("cluster_state:ok") || !info.includes(`cluster_slots_ok:${SLOTS}`)) {
         throw new Error(info);
       }
     }
@@ -86,7 +92,7 @@ async function waitForAllSlots(nodes: readonly RedisServer[]): Promise<void> {
 
 /** One of three masters is killed, and its replica takes its place. */
 async function openReplacedMaster(): Promise<Scene> {
-  const cluster = await startRedisCluster(() => ["--cluster-require-full-coverage", "no"]);
+  const cluster = await startRedisCluster(() => SERVE_REMAINING_SLOTS);
   const replica = await startRedis({ args: await clusterArgs() });
   const [first] = cluster.nodes as [RedisServer];
 
@@ -134,19 +140,29 @@ async function moveSlot({ slot, from, to }: Move, all: readonly RedisServer[]): 
   await from.client.call("CLUSTER", "SETSLOT", name, "MIGRATING", toId!);
   await pass(STEP_MS);
 
+  await migrateKeys({ slot, from, to });
+  await pass(STEP_MS);
+
+  // Inform the two owners first, so that no node redirects to an owner that is not yet aware of the slot.
+  for (const { client } of [to, from, ...all.filter((node) => node !== to && node !== from)]) {
+    await client.call("CLUSTER", "SETSLOT", name, "NODE", toId!);
+  }
+}
+
+/** Moves the keys of a slot, twenty at a time. */
+async function migrateKeys({ slot, from, to }: Move): Promise<void> {
   for (;;) {
-    const keys = (await from.client.call("CLUSTER", "GETKEYSINSLOT", name, "20")) as string[];
+    const keys = (await from.client.call(
+      "CLUSTER",
+      "GETKEYSINSLOT",
+      String(slot),
+      "20",
+    )) as string[];
     if (keys.length === 0) break;
     // An empty key says that KEYS follow. Then come the database and the timeout in milliseconds.
     const target = ["127.0.0.1", String(to.port), "", "0", "5000", "KEYS"];
     await from.client.call("MIGRATE", ...target, ...keys);
     if (keys.length > 1) await pass(1);
-  }
-  await pass(STEP_MS);
-
-  // Inform the two owners first, so that no node redirects to an owner that is not yet aware of the slot.
-  for (const { client } of [to, from, ...all.filter((one) => one !== to && one !== from)]) {
-    await client.call("CLUSTER", "SETSLOT", name, "NODE", toId!);
   }
 }
 
@@ -172,27 +188,30 @@ async function openMovingSlots(): Promise<Scene> {
   };
 }
 
-/** Passes each slot in use on to the next master, round after round. */
-async function keepSlotsMoving({ nodes }: RedisCluster, isOver: () => boolean): Promise<void> {
+/** Returns the names in Redis of the keys that all nodes of the test use. */
+function keyNamesInUse(): string[] {
   const pool = Array.from({ length: POOL_KEYS }, (_, index) => `outage-${index}`);
-  const names = MODES.flatMap((mode) => [
+  return MODES.flatMap((mode) => [
     ...[HOT_KEY, ...pool].map((key) => redisKey("tidegate", policyName(mode), key)),
     redisKey("tidegate", sumPolicyName(mode), SUM_KEY),
   ]);
+}
 
+/** Passes each slot in use on to the next master, round after round. */
+async function keepSlotsMoving({ nodes }: RedisCluster, isOver: () => boolean): Promise<void> {
   // The index of each slot's master. At first, the masters have equal ranges of slots.
-  const places = new Map<number, number>();
-  for (const name of names) {
+  const masterBySlot = new Map<number, number>();
+  for (const name of keyNamesInUse()) {
     const slot = slotOf(name);
-    places.set(slot, Math.min(Math.floor((slot * nodes.length) / SLOTS), nodes.length - 1));
+    masterBySlot.set(slot, Math.min(Math.floor((slot * nodes.length) / SLOTS), nodes.length - 1));
   }
 
   for (;;) {
-    for (const [slot, place] of places) {
+    for (const [slot, masterIndex] of masterBySlot) {
       if (isOver()) return;
-      const next = (place + 1) % nodes.length;
-      await moveSlot({ slot, from: nodes[place]!, to: nodes[next]! }, nodes);
-      places.set(slot, next);
+      const next = (masterIndex + 1) % nodes.length;
+      await moveSlot({ slot, from: nodes[masterIndex]!, to: nodes[next]! }, nodes);
+      masterBySlot.set(slot, next);
     }
   }
 }

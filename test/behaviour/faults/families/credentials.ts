@@ -1,25 +1,29 @@
-// Wrong passwords, and passwords that change at run time.
+// Faults of the password. The nodes always send PASSWORD, and Redis requires another one while the fault lasts.
+//
+// A fault opens a scene: servers, with a begin() that causes the fault and an end() that repairs it. `leaves` says how
+// many decisions the store still makes meanwhile: "all", "some", or none ("down").
 
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import type { Fault, Scene } from "../fault.ts";
 
 const PASSWORD = "the-password-of-the-nodes";
+const OTHER_PASSWORD = "another";
 
 type Action = (server: RedisServer) => Promise<unknown>;
 
-/** A server that requires PASSWORD. */
-async function openWithPassword(begin: Action, end: Action): Promise<Scene> {
+/** A server that requires PASSWORD, until `cause` changes that. The repair sets it again. */
+async function openWithPassword(cause: Action): Promise<Scene> {
   const server = await startRedis();
   const proxy = await startFaultProxy({ target: server.port });
-  await server.client.config("SET", "requirepass", PASSWORD);
+  await requirePassword(server, PASSWORD);
   return {
     connection: { kind: "url", url: `redis://:${PASSWORD}@127.0.0.1:${proxy.port}` },
     async begin() {
-      await begin(server);
+      await cause(server);
     },
     async end() {
-      await end(server);
+      await requirePassword(server, PASSWORD);
     },
     async stop() {
       await proxy.stop();
@@ -28,14 +32,14 @@ async function openWithPassword(begin: Action, end: Action): Promise<Scene> {
   };
 }
 
-/** Sets another password. Existing connections stay. */
-function setPassword(password: string): Action {
-  return (server) => server.client.config("SET", "requirepass", password);
+/** Existing connections stay logged in. */
+function requirePassword({ client }: RedisServer, password: string): Promise<unknown> {
+  return client.config("SET", "requirepass", password);
 }
 
 /** Sets another password, and ends all connections but the test's own. */
 async function rotatePassword(server: RedisServer): Promise<void> {
-  await setPassword("another")(server);
+  await requirePassword(server, OTHER_PASSWORD);
   await server.client.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
 }
 
@@ -45,12 +49,12 @@ export const CREDENTIAL_FAULTS: readonly Fault[] = [
     title: "Wrong password at the start, then the right one",
     leaves: "down",
     fromTheStart: true,
-    open: () => openWithPassword(setPassword("another"), setPassword(PASSWORD)),
+    open: () => openWithPassword((server) => requirePassword(server, OTHER_PASSWORD)),
   },
   {
     name: "rotated-password",
     title: "Password changed at run time, connections ended, then changed back",
     leaves: "down",
-    open: () => openWithPassword(rotatePassword, setPassword(PASSWORD)),
+    open: () => openWithPassword(rotatePassword),
   },
 ];

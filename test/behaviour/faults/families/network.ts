@@ -1,4 +1,8 @@
-// A network that is slow, loses packets, cuts, swallows or refuses connections, and a name that no longer resolves.
+// A network that is slow, loses packets, cuts, swallows or refuses connections, and a name that no longer resolves. A
+// proxy in front of Redis causes these faults, and counts the traffic of the nodes.
+//
+// A fault opens a scene: servers, with a begin() that causes the fault and an end() that repairs it. `leaves` says how
+// many decisions the store still makes meanwhile: "all", "some", or none ("down").
 
 import { type FaultProxy, startFaultProxy, type Weather } from "tidegate-test-support/fault-proxy";
 import { startRedis } from "tidegate-test-support/redis-server";
@@ -23,19 +27,20 @@ export async function openNetwork(
 
   let probes = 0;
   let scripts = 0;
-  const heard = (piece: Buffer) => {
+  const countCommands = (piece: Buffer) => {
     const text = piece.toString("latin1");
-    // A probe is a script call too.
-    probes += count(text, /:\{ping\}\r\n/g);
-    scripts += count(text, /\bEVAL(SHA)?\r\n/g);
+    // A probe, by which a node tests whether Redis is back, is a script call whose key ends in "{ping}".
+    probes += countMatches(text, /:\{ping\}\r\n/g);
+    scripts += countMatches(text, /\bEVAL(SHA)?\r\n/g);
   };
-  const proxy = await startFaultProxy({ target: server.port, heard });
+  const proxy = await startFaultProxy({ target: server.port, heard: countCommands });
 
   const scene: Scene = {
     connection: { kind: "url", url: `redis://${host}:${proxy.port}` },
     begin: (nodes) => begin(proxy, nodes),
     end: (nodes) => end(proxy, nodes),
     heard: () => {
+      // A proxy that is not listening cannot see the attempts to connect, so their number is unknown.
       const connections = proxy.isListening ? proxy.accepted : Number.NaN;
       return { connections, probes, checks: scripts - probes };
     },
@@ -47,15 +52,15 @@ export async function openNetwork(
   return { proxy, scene };
 }
 
-function count(text: string, pattern: RegExp): number {
+function countMatches(text: string, pattern: RegExp): number {
   return text.match(pattern)?.length ?? 0;
 }
 
-/** The proxy treats all traffic as `kind` says while the fault lasts. */
-async function openWithWeather(kind: Weather): Promise<Scene> {
+/** The proxy treats all traffic as `weather` says while the fault lasts. */
+async function openWithWeather(weather: Weather): Promise<Scene> {
   const { scene } = await openNetwork(
     "127.0.0.1",
-    (proxy) => proxy.turn(kind),
+    (proxy) => proxy.turn(weather),
     (proxy) => proxy.turn({ kind: "pass" }),
   );
   return scene;

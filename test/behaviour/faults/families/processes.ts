@@ -1,4 +1,8 @@
 // Redis processes that are killed, restart, hang, load their data, or are not running yet.
+//
+// A fault opens a scene: servers, with a begin() that causes the fault and an end() that repairs it. `leaves` says how
+// many decisions the store still makes meanwhile: "all", "some", or none ("down"). `losses` says how often its counts
+// may be lost.
 
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
@@ -28,11 +32,11 @@ async function openKilledWithData(): Promise<Scene> {
   return await openKilled(["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"]);
 }
 
-/** A server that hangs (SIGSTOP). `reach` chooses the connection to it. */
-async function openFrozen(reach: (port: number) => Connection): Promise<Scene> {
+/** A server that hangs (SIGSTOP). `connectionTo` chooses the kind of client that the nodes use. */
+async function openFrozen(connectionTo: (port: number) => Connection): Promise<Scene> {
   const server = await startRedis();
   return {
-    connection: reach(server.port),
+    connection: connectionTo(server.port),
     async begin() {
       process.kill(server.pid, "SIGSTOP");
     },
@@ -61,7 +65,17 @@ async function openAbsent(): Promise<Scene> {
 const LOADED_KEYS = 4_000;
 const LOAD_US = 1_000;
 
-/** A server that restarts and loads its data for seconds. */
+/** Adds the keys that make the next start slow, and stops the server with all of its data saved. */
+async function fillAndShutDown(server: RedisServer): Promise<void> {
+  const keys = Array.from({ length: LOADED_KEYS }, (_, index) => `filler:${index}`);
+  await Promise.all(keys.map((key) => server.client.set(key, "x")));
+
+  // The server exits without a reply, so the call rejects.
+  await server.client.call("SHUTDOWN", "SAVE").catch(() => {});
+  await server.stop();
+}
+
+/** A server that restarts and loads its data for four seconds. */
 async function openLoading(): Promise<Scene> {
   const directory = temporaryFolder("faults");
   const args = ["--dir", directory];
@@ -71,14 +85,11 @@ async function openLoading(): Promise<Scene> {
   return {
     connection: onPort(port),
     async begin() {
-      const keys = Array.from({ length: LOADED_KEYS }, (_, index) => `filler:${index}`);
-      await Promise.all(keys.map((key) => server.client.set(key, "x")));
-      // Save everything up to the last moment. The server exits without a reply, so the call rejects.
-      await server.client.call("SHUTDOWN", "SAVE").catch(() => {});
-      await server.stop();
+      await fillAndShutDown(server);
 
       const slowLoad = ["--key-load-delay", String(LOAD_US)];
       const replyWhileLoading = ["--loading-process-events-interval-bytes", "1024"];
+      // Not awaited: the load is the fault, and end() waits for it.
       restarted = startRedis({ args: [...args, ...slowLoad, ...replyWhileLoading], port });
     },
     async end() {

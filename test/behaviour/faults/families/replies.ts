@@ -1,4 +1,7 @@
-// A Redis that responds with errors: full, read-only, busy, or without its scripts.
+// A Redis that can be reached, but responds with errors: it is full, read-only, busy, or without its scripts.
+//
+// A fault opens a scene: servers, with a begin() that causes the fault and an end() that repairs it. `leaves` says how
+// many decisions the store still makes meanwhile: "all", "some", or none ("down").
 
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
@@ -27,6 +30,14 @@ async function openWithCommands(
   };
 }
 
+/** A limit of one byte makes Redis reject writes. A limit of 0 means none. */
+function openFull(): Promise<Scene> {
+  return openWithCommands(
+    ({ client }) => client.config("SET", "maxmemory", "1"),
+    ({ client }) => client.config("SET", "maxmemory", "0"),
+  );
+}
+
 /** Repeats an action while the fault lasts. */
 async function openRepeating(act: Action, everyMs: number): Promise<Scene> {
   let cancel = () => {};
@@ -50,19 +61,18 @@ async function openRepeating(act: Action, everyMs: number): Promise<Scene> {
 }
 
 /** An endless script. It has written nothing, so it can be killed. */
-const ENDLESS = "while true do end";
+const ENDLESS_SCRIPT = "while true do end";
 
 /** Another application's script blocks the server until it is killed. */
 function openBusy(): Promise<Scene> {
   let running: Promise<unknown> | undefined;
   return openWithCommands(
     async (server) => {
-      const other = server.client.duplicate();
-      other.on("error", () => {});
-      running = other.call("EVAL", ENDLESS, "0").then(
-        () => other.disconnect(),
-        () => other.disconnect(),
-      );
+      const otherClient = server.client.duplicate();
+      otherClient.on("error", () => {});
+      const disconnect = () => otherClient.disconnect();
+      running = otherClient.call("EVAL", ENDLESS_SCRIPT, "0").then(disconnect, disconnect);
+
       await eventually(async () => {
         const answer = await server.client.ping().catch((error: Error) => error.message);
         if (!answer.startsWith("BUSY")) throw new Error(`it answers ${answer}`);
@@ -72,32 +82,33 @@ function openBusy(): Promise<Scene> {
       await server.client.call("SCRIPT", "KILL");
       await running;
     },
+    // After a script has run for this many milliseconds, Redis answers other clients with BUSY.
     ["--lua-time-limit", "50"],
   );
 }
 
-/** A failover turns the master into a replica, and its address still leads to it. */
+/** A failover turns the master into a replica, and its address, which is a proxy, leads to it until the repair. */
 async function openDemoted(): Promise<Scene> {
-  const first = await startRedis();
-  const second = await startRedis({ args: ["--replicaof", "127.0.0.1", String(first.port)] });
-  const proxy = await startFaultProxy({ target: first.port });
+  const master = await startRedis();
+  const replica = await startRedis({ args: ["--replicaof", "127.0.0.1", String(master.port)] });
+  const proxy = await startFaultProxy({ target: master.port });
   return {
     connection: { kind: "url", url: `redis://127.0.0.1:${proxy.port}` },
     async begin() {
       // FAILOVER waits for the replica to catch up, so that nothing is lost.
-      await first.client.call("FAILOVER");
+      await master.client.call("FAILOVER");
       let role = "";
       while (role !== "slave") {
-        const reply = (await first.client.call("ROLE")) as string[];
+        const reply = (await master.client.call("ROLE")) as string[];
         role = reply[0]!;
       }
     },
     async end() {
-      proxy.leadTo(second.port);
+      proxy.leadTo(replica.port);
     },
     async stop() {
       await proxy.stop();
-      await Promise.all([first.stop(), second.stop()]);
+      await Promise.all([master.stop(), replica.stop()]);
     },
   };
 }
@@ -107,11 +118,7 @@ export const REPLY_FAULTS: readonly Fault[] = [
     name: "full",
     title: "Redis full (maxmemory, noeviction)",
     leaves: "some",
-    open: () =>
-      openWithCommands(
-        ({ client }) => client.config("SET", "maxmemory", "1"),
-        ({ client }) => client.config("SET", "maxmemory", "0"),
-      ),
+    open: openFull,
   },
   {
     name: "read-only",

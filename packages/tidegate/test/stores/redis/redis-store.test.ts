@@ -1,4 +1,8 @@
-// The Redis store with a Redis that never responds: the bound of its queue, and the end of queued calls.
+// The Redis store collects the requests of a tick of the event loop, and sends them as one script call when the tick
+// ends or the call is full. If Redis is idle, it may send the first half of a tick early, guessing its size from the
+// tick before. It bounds what may wait for Redis, and rejects the rest as overload.
+//
+// Unless a test says otherwise, Redis never answers. The test ends each tick by hand, and makes the calls fail.
 
 import assert from "node:assert/strict";
 import { slidingLog, tokenBucket } from "tidegate";
@@ -13,6 +17,8 @@ import { settled } from "../../support/manual-timer.ts";
 /** The store's bounds: the keys that may wait for an answer, and its calls in flight. */
 const MAX_WAITING_KEYS = 100_000;
 const MAX_CALLS = 10_000;
+/** The requests that fill a call. */
+const MAX_BATCH = 128;
 
 const NO_SCRIPT = { text: "", sha: "" };
 const OPTIONS = {
@@ -23,7 +29,7 @@ const OPTIONS = {
 };
 
 /** Creates a store whose ticks end on command. `calls` has a function for each call to Redis, which makes it fail. */
-function createHung({
+function createHungStore({
   cluster = false,
   hashTag = undefined as HashTag | undefined,
   splitsTicks = true,
@@ -34,7 +40,7 @@ function createHung({
   const store = new RedisStore({ cluster, ordered: true, send }, NO_SCRIPT, {
     ...OPTIONS,
     nameOf: createKeyNames("tidegate", hashTag),
-    maxBatch: 128,
+    maxBatch: MAX_BATCH,
     splitsTicks,
     scheduler: { afterTick: (work) => void ticks.push(work) },
   });
@@ -44,14 +50,29 @@ function createHung({
     endTick() {
       for (const work of ticks.splice(0)) work();
     },
+    failCalls() {
+      for (const fail of calls.splice(0)) fail(new Error("gone"));
+    },
   };
 }
 
 const log = createPolicy("log", { limits: [slidingLog({ limit: 5, window: "1h" })] });
 const bucket = createPolicy("bucket", { limits: [tokenBucket({ capacity: 5, refill: "1/s" })] });
 
+/** Asserts that each outcome is a failure of the store, and counts them by message. */
+function countStoreFailures(outcomes: readonly PromiseSettledResult<unknown>[]) {
+  const counts = new Map<string, number>();
+  for (const outcome of outcomes) {
+    assert.equal(outcome.status, "rejected");
+    const { code, message } = (outcome as PromiseRejectedResult).reason;
+    assert.equal(code, "STORE_UNAVAILABLE");
+    counts.set(message, (counts.get(message) ?? 0) + 1);
+  }
+  return Object.fromEntries(counts);
+}
+
 test("a check is sent before its tick ends only if the tick before had a single one", async () => {
-  const { store, calls, endTick } = createHung();
+  const { store, calls, endTick, failCalls } = createHungStore();
   const sentEarly = [];
 
   for (const checks of [1, 1, 4, 4, 1, 1]) {
@@ -60,7 +81,7 @@ test("a check is sent before its tick ends only if the tick before had a single 
     );
     sentEarly.push(calls.length);
     endTick();
-    for (const fail of calls.splice(0)) fail(new Error("gone"));
+    failCalls();
     await Promise.allSettled(answers);
   }
 
@@ -70,32 +91,26 @@ test("a check is sent before its tick ends only if the tick before had a single 
 test("trap 8: requests to a hanging Redis are bounded, and all are answered in the end", {
   tags: "long",
 }, async () => {
-  const { store, calls, endTick } = createHung();
-  const asks: Promise<unknown>[] = [];
-  for (let index = 0; index < 120_000; index += 1) {
-    const key = `k${index % 50}`;
-    const policy = index % 2 === 0 ? log : bucket;
-    asks.push(
+  const { store, calls, endTick } = createHungStore();
+  const requestCount = 120_000;
+  const answers: Promise<unknown>[] = [];
+  // A mix of two policies and 50 keys. Every fourth request is a list, and the others are plain checks.
+  for (let index = 0; index < requestCount; index += 1) {
+    const part = { policy: index % 2 === 0 ? log : bucket, key: `k${index % 50}`, cost: 1 };
+    answers.push(
       index % 4 === 3
-        ? store.run({ kind: "take", parts: [{ policy, key, cost: 1 }] })
-        : Promise.resolve(store.check({ policy, key, cost: 1 })),
+        ? store.run({ kind: "take", parts: [part] })
+        : Promise.resolve(store.check(part)),
     );
   }
-  const outcomes = Promise.allSettled(asks);
+  const outcomes = Promise.allSettled(answers);
   endTick();
   assert.ok(calls.length <= MAX_CALLS, `${calls.length} calls`);
 
   for (const fail of calls) fail(new Error("gone"));
-  const messages = new Map<string, number>();
-  for (const outcome of await outcomes) {
-    assert.equal(outcome.status, "rejected");
-    const { code, message } = (outcome as PromiseRejectedResult).reason;
-    assert.equal(code, "STORE_UNAVAILABLE");
-    messages.set(message, (messages.get(message) ?? 0) + 1);
-  }
-  assert.deepEqual(Object.fromEntries(messages), {
+  assert.deepEqual(countStoreFailures(await outcomes), {
     "Redis gave no answer: gone": MAX_WAITING_KEYS,
-    [OVERLOADED.message]: 120_000 - MAX_WAITING_KEYS,
+    [OVERLOADED.message]: requestCount - MAX_WAITING_KEYS,
   });
 
   const next = Promise.resolve(store.check({ policy: log, key: "k", cost: 1 }));
@@ -105,15 +120,17 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
 });
 
 test("trap 8: each key of a combined request counts", async () => {
-  const { store, endTick } = createHung();
-  const parts = Array.from({ length: 64 }, (_, index) => ({
+  const { store, endTick } = createHungStore();
+  const requestCount = 2_000;
+  const keysPerRequest = 64;
+  const parts = Array.from({ length: keysPerRequest }, (_, index) => ({
     policy: bucket,
     key: `k${index}`,
     cost: 1,
   }));
   let rejected = 0;
   const answers: Promise<void>[] = [];
-  for (let index = 0; index < 2_000; index += 1) {
+  for (let index = 0; index < requestCount; index += 1) {
     answers.push(
       Promise.resolve(store.run({ kind: "take", parts })).then(
         () => assert.fail("answered"),
@@ -125,14 +142,15 @@ test("trap 8: each key of a combined request counts", async () => {
   }
 
   endTick();
+  // The first 1,563 requests hang for ever, so wait only for some of the 437 that are rejected.
   await Promise.all(answers.slice(-400));
-  assert.equal(rejected, 2_000 - Math.ceil(MAX_WAITING_KEYS / 64));
+  assert.equal(rejected, requestCount - Math.ceil(MAX_WAITING_KEYS / keysPerRequest));
 });
 
 test("trap 8: calls to a Cluster are bounded by slot", () => {
-  const { store, calls, endTick } = createHung({ cluster: true });
+  const { store, calls, endTick } = createHungStore({ cluster: true });
 
-  for (let index = 0; index < 12_000; index += 1) {
+  for (let index = 0; index < MAX_CALLS + 2_000; index += 1) {
     Promise.resolve(store.check({ policy: log, key: `k${index}`, cost: 1 })).catch(() => {});
     endTick();
   }
@@ -140,61 +158,75 @@ test("trap 8: calls to a Cluster are bounded by slot", () => {
   assert.ok(calls.length <= MAX_CALLS, `${calls.length} calls`);
 });
 
+type Take = (store: RedisStore, key: string) => Promise<unknown>;
+const takeByCheck: Take = async (store, key) => store.check({ policy: bucket, key, cost: 1 });
+const takeByList: Take = (store, key) =>
+  store.run({ kind: "take", parts: [{ policy: bucket, key, cost: 1 }] });
+
+/** Takes `keys` in one way, and a further key in another way, in one tick. Returns the error codes of `keys`. */
+async function errorCodesOfTick(
+  { store, calls, endTick, failCalls }: ReturnType<typeof createHungStore>,
+  keys: readonly string[],
+  { take, takeLast }: { take: Take; takeLast: Take },
+): Promise<unknown[]> {
+  const outcomes = Promise.allSettled(keys.map((key) => take(store, key)));
+  const lastOutcome = Promise.allSettled([takeLast(store, "other")]);
+  endTick();
+  await settled();
+  assert.equal(calls.length, 1, "commands of one tick share a call");
+
+  failCalls();
+  const codes = (await outcomes).map((outcome) => (outcome as PromiseRejectedResult).reason.code);
+  await lastOutcome;
+  return codes;
+}
+
 for (const cluster of [false, true]) {
   test(`an invalid hash tag fails only its own call${cluster ? ", in a Cluster" : ""}`, async () => {
     const hashTag: HashTag = ({ key }) => (key === "bad" ? "" : "all");
-    const { store, calls, endTick } = createHung({ cluster, hashTag, splitsTicks: false });
-    const ways: ((key: string) => Promise<unknown>)[] = [
-      async (key: string) => store.check({ policy: bucket, key, cost: 1 }),
-      (key: string) => store.run({ kind: "take", parts: [{ policy: bucket, key, cost: 1 }] }),
-    ];
-    for (const [index, ask] of ways.entries()) {
-      // Before all others, between them, and alone in its tick.
+    const hung = createHungStore({ cluster, hashTag, splitsTicks: false });
+
+    for (const ways of [
+      { take: takeByCheck, takeLast: takeByList },
+      { take: takeByList, takeLast: takeByCheck },
+    ]) {
       for (const keys of [["bad", "a"], ["a", "bad", "b"], ["bad"]]) {
-        const outcomes = Promise.allSettled(keys.map((key) => ask(key)));
-        // Something else ends the tick.
-        const other = Promise.allSettled([ways[(index + 1) % ways.length]!("other")]);
-        endTick();
-        await settled();
-        assert.equal(calls.length, 1, "commands of one tick share a call");
-        for (const fail of calls.splice(0)) fail(new Error("gone"));
-        const codes = (await outcomes).map(
-          (outcome) => (outcome as PromiseRejectedResult).reason.code,
-        );
         const expected = keys.map((key) =>
           key === "bad" ? "INVALID_OPTION" : "STORE_UNAVAILABLE",
         );
-        assert.deepEqual(codes, expected);
-        await other;
+        assert.deepEqual(await errorCodesOfTick(hung, keys, ways), expected);
       }
     }
   });
 }
 
 test("if a call cannot be written, the check that filled it is rejected too", async () => {
-  const { store, calls } = createHung({ hashTag: ({ key }) => (key === "untagged" ? "" : "tag") });
+  const { store, calls } = createHungStore({
+    hashTag: ({ key }) => (key === "untagged" ? "" : "tag"),
+  });
   const connected = store.connecting()!;
   calls[0]!(new Error("gone"));
   await assert.rejects(connected);
 
+  // This refund names a second key, whose hash tag is invalid. The checks behind it fill the call.
   const part = { policy: bucket, key: "k", cost: 1 };
   const undoes = { first: { ...part, key: "untagged" }, id: "id", deniedUs: 1, ttlUs: 1 };
   const errors: unknown[] = [];
   const collect = (error: unknown) => errors.push(error);
   store.run({ kind: "give", part, takenAt: 0, undoes }).catch(collect);
-  for (let index = 1; index < 128; index += 1) {
+  for (let index = 1; index < MAX_BATCH; index += 1) {
     store.check({ policy: bucket, key: "k", cost: 1 }).then(() => undefined, collect);
   }
 
   await settled();
-  assert.equal(errors.length, 128);
+  assert.equal(errors.length, MAX_BATCH);
 });
 
 test("after a busy tick, an idle Redis gets half of the next tick's checks at once", async () => {
-  const { store, calls, endTick } = createHung();
+  const { store, calls, endTick, failCalls } = createHungStore();
   let keys = 0;
   /** Returns the number of calls that these checks have caused before the end of their tick. */
-  const ask = (count: number) => {
+  const earlyCallsFor = (count: number) => {
     const before = calls.length;
     for (let index = 0; index < count; index += 1) {
       Promise.resolve(store.check({ policy: bucket, key: `k${keys}`, cost: 1 })).catch(() => {});
@@ -202,31 +234,32 @@ test("after a busy tick, an idle Redis gets half of the next tick's checks at on
     }
     return calls.length - before;
   };
-  const answerAll = async () => {
+  const finishTick = async () => {
     endTick();
     await settled();
-    for (const fail of calls.splice(0)) fail(new Error("gone"));
+    failCalls();
     await settled();
   };
 
   // The first tick waits for the connection.
-  ask(2);
-  await answerAll();
-  await answerAll();
+  earlyCallsFor(2);
+  await finishTick();
+  await finishTick();
 
-  assert.equal(ask(16), 0);
-  await answerAll();
+  assert.equal(earlyCallsFor(16), 0);
+  await finishTick();
 
-  assert.equal(ask(64), 0, "the tick before was quiet");
-  await answerAll();
+  assert.equal(earlyCallsFor(64), 0, "a tick of 16 checks is too small to be split");
+  await finishTick();
 
-  assert.equal(ask(31), 0);
-  assert.equal(ask(1), 1, "the 32nd check is half of the last tick's 64");
-  assert.equal(ask(60), 0, "Redis is no longer idle");
-  await answerAll();
+  assert.equal(earlyCallsFor(31), 0);
+  assert.equal(earlyCallsFor(1), 1, "the 32nd check is half of the last tick's 64");
+  assert.equal(earlyCallsFor(60), 0, "Redis is no longer idle");
+  await finishTick();
 });
 
 test("a check that fills its call gets the answer of a client that answers at once", async () => {
+  // The script's reply: its time, and an allowed check.
   const send = async () => [0, 1];
   const options = { ...OPTIONS, maxBatch: 1, scheduler: { afterTick() {} } };
   const store = new RedisStore({ cluster: false, ordered: true, send }, NO_SCRIPT, options);

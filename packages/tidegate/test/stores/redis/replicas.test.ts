@@ -1,22 +1,26 @@
-// Calls that wait for replicas, over a Redis that answers on command.
+// ReplicatedCommands follows the calls of a tick with "WAIT replicas milliseconds". Redis answers that with the number
+// of replicas that have the writes, and the calls fail if those are too few. A WAIT lasts for 80 % of the call's
+// timeout, and for at most 250 ms. The fake Redis records each command, and the tests answer it by hand.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { ReplicatedCommands } from "../../../src/stores/redis/replicas.ts";
 import { settled } from "../../support/manual-timer.ts";
 
-interface Sent {
-  readonly key: string;
+interface SentCommand {
   readonly text: string;
   readonly answer: (reply: unknown) => void;
   readonly fail: (error: Error) => void;
 }
 
-function create({ replicas = 1, cluster = false } = {}) {
-  const sent: Sent[] = [];
-  const send = (key: string, args: string[]) => {
+const TIMEOUT_MS = 50;
+
+/** The Cluster has two nodes: one for the even slots, and one for the odd ones. */
+function openFakeRedis({ replicas = 1, cluster = false } = {}) {
+  const sent: SentCommand[] = [];
+  const send = (_key: string, args: string[]) => {
     return new Promise<unknown>((answer, fail) => {
-      sent.push({ key, text: args.join(" "), answer, fail });
+      sent.push({ text: args.join(" "), answer, fail });
     });
   };
   const nodeOf = (slot: number) => `node-${slot % 2}`;
@@ -26,39 +30,47 @@ function create({ replicas = 1, cluster = false } = {}) {
 }
 
 test("the calls of a tick share one WAIT behind them, for the longest of their times", async () => {
-  const { sent, replicated, texts } = create({ replicas: 2 });
+  const { sent, replicated, texts } = openFakeRedis({ replicas: 2 });
 
   const calls = [replicated.send("a", ["ONE"], 50), replicated.send("b", ["TWO"], 100)];
   await settled();
-  // A WAIT lasts for 80 % of the timeout, and for at most 250 ms.
   assert.deepEqual(texts(), ["ONE", "TWO", "WAIT 2 80"]);
 
-  for (const [index, reply] of [1, 2, 2].entries()) sent[index]!.answer(reply);
+  const [firstCall, secondCall, wait] = sent;
+  firstCall!.answer(1);
+  secondCall!.answer(2);
+  wait!.answer(2);
   assert.deepEqual(await Promise.all(calls), [1, 2]);
 
-  const later = replicated.send("a", ["THREE"], 1_000);
+  // The next tick gets a new WAIT, which too few replicas confirm.
+  const unconfirmed = replicated.send("a", ["THREE"], 1_000);
   await settled();
   assert.deepEqual(texts().slice(3), ["THREE", "WAIT 2 250"]);
-  sent[3]!.answer(3);
-  sent[4]!.answer("1");
-  await assert.rejects(later, /^Error: 1 of 2 replicas confirmed the write within 250 ms$/);
+
+  const [thirdCall, nextWait] = sent.slice(3);
+  thirdCall!.answer(3);
+  nextWait!.answer("1");
+  await assert.rejects(unconfirmed, /^Error: 1 of 2 replicas confirmed the write within 250 ms$/);
 });
 
 test("a call that Redis rejects fails with the error of Redis", async () => {
-  const { sent, replicated } = create();
-  const call = replicated.send("a", ["ONE"], 50);
+  const { sent, replicated } = openFakeRedis();
+  const call = replicated.send("a", ["ONE"], TIMEOUT_MS);
   await settled();
 
-  sent[0]!.fail(new Error("NOSCRIPT"));
+  const [write, wait] = sent;
+  write!.fail(new Error("NOSCRIPT"));
   await assert.rejects(call, /NOSCRIPT/);
-  sent[1]!.fail(new Error("the connection is closed"));
+
+  // The WAIT fails later, which must cause no unhandled rejection.
+  wait!.fail(new Error("the connection is closed"));
   await settled();
 });
 
 test("in a Cluster, each node gets its own WAIT", async () => {
-  const { sent, replicated } = create({ cluster: true });
+  const { sent, replicated } = openFakeRedis({ cluster: true });
   const keys = ["a", "b", "c", "d", "e"];
-  for (const key of keys) void replicated.send(key, ["SET"], 50);
+  for (const key of keys) void replicated.send(key, ["SET"], TIMEOUT_MS);
   await settled();
 
   const waits = sent.filter(({ text }) => text.startsWith("WAIT"));
@@ -67,25 +79,28 @@ test("in a Cluster, each node gets its own WAIT", async () => {
 });
 
 test("during a WAIT, the next tick waits too, so that its checks become one call", async () => {
-  const { sent, replicated } = create();
-  const ticks: (() => void)[] = [];
-  const scheduler = replicated.schedulerAfter({ afterTick: (work) => void ticks.push(work) });
-  let ran = 0;
-  scheduler.afterTick(() => (ran += 1));
-  assert.equal(ticks.length, 1, "nothing to wait for");
+  const { sent, replicated } = openFakeRedis();
+  // The work that reaches the underlying scheduler, which never runs it.
+  const passedOn: (() => void)[] = [];
+  const scheduler = replicated.schedulerAfter({ afterTick: (work) => void passedOn.push(work) });
+  let releasedCount = 0;
+  scheduler.afterTick(() => (releasedCount += 1));
+  assert.equal(passedOn.length, 1, "nothing to wait for");
 
-  const call = replicated.send("a", ["ONE"], 50);
-  scheduler.afterTick(() => (ran += 1));
+  const call = replicated.send("a", ["ONE"], TIMEOUT_MS);
+  scheduler.afterTick(() => (releasedCount += 1));
   await settled();
-  assert.equal(ticks.length, 1);
-  assert.equal(ran, 0);
+  assert.equal(passedOn.length, 1);
+  assert.equal(releasedCount, 0);
 
-  sent[0]!.answer(1);
-  sent[1]!.answer(0);
+  // The end of the WAIT releases the work, even if no replica has confirmed.
+  const [write, wait] = sent;
+  write!.answer(1);
+  wait!.answer(0);
   await assert.rejects(call);
   await settled();
-  assert.equal(ran, 1);
+  assert.equal(releasedCount, 1);
 
   scheduler.afterTick(() => {});
-  assert.equal(ticks.length, 2);
+  assert.equal(passedOn.length, 2, "nothing to wait for again");
 });

@@ -1,4 +1,6 @@
-// A store that is loaded from its saved rows decides like one that has never stopped.
+// A SavedStore is a memory store that writes its keys as pages of text: snapshot() gives all keys, and changes() those
+// that have changed since the last save. A new store that reads these pages must decide like one that has never
+// stopped. Unless a test passes other limits, each key gets 2 units in an hour.
 
 import assert from "node:assert/strict";
 import {
@@ -37,8 +39,11 @@ import type { InMemoryOptions } from "../../../src/stores/memory/memory-store.ts
 import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
 import { createServerClock } from "../../support/manual-clock.ts";
 
-/** A store with its saved pages. `store` stays the same object after a restart. */
-class Restarting {
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+
+/** A store with its saved pages. `store` forwards to the present `saved`, so a limiter on it outlasts a restart. */
+class RestartableStore {
   saved: SavedStore;
   pages: string[] = [];
   readonly store = new Proxy({} as SavedStore, {
@@ -54,6 +59,12 @@ class Restarting {
     this.saved = new SavedStore(options);
   }
 
+  /** Forgets the changes so far without saving them. */
+  discardChanges(): void {
+    Array.from(this.saved.changes());
+  }
+
+  /** Adds the changes to the pages, or replaces the pages by a snapshot. Then loads a new store from them. */
   restart(from: "changes" | "snapshot" = "changes"): void {
     if (from === "snapshot") this.pages = [...this.saved.snapshot()];
     else this.pages.push(...this.saved.changes());
@@ -64,12 +75,12 @@ class Restarting {
 }
 
 /** Runs a history on a store that keeps running, and on one that restarts after two of every three steps. */
-async function compare(history: History): Promise<void> {
+async function compareWithSteadyStore(history: History): Promise<void> {
   const clock = createServerClock(START_US);
   const kept = new InMemory({ clock, sweepSlots: 0 });
-  const restarting = new Restarting({ clock, sweepSlots: 0 });
+  const restartable = new RestartableStore({ clock, sweepSlots: 0 });
   const steady = new Side(history, clock, () => kept);
-  const restarted = new Side(history, clock, () => restarting.store);
+  const restarted = new Side(history, clock, () => restartable.store);
   const edges = new EdgeFinder(history, kept, clock);
 
   for (const [index, drawn] of history.steps.entries()) {
@@ -79,19 +90,26 @@ async function compare(history: History): Promise<void> {
       const actual = await answerOf(ask, restarted);
       assert.deepEqual(actual, await answerOf(ask, steady), `step ${index}, ${step.act}`);
     }
-    if (index % 3 > 0) restarting.restart(index % 7 === 5 ? "snapshot" : "changes");
+
+    // One restart in seven is from a snapshot, so that long runs of changes occur too.
+    const source = index % 7 === 5 ? "snapshot" : "changes";
+    if (index % 3 > 0) restartable.restart(source);
   }
   await Promise.all([steady.close(), restarted.close()]);
 }
 
 for (const [name, histories] of [
-  ...ALGORITHMS.map((one) => [one, withLists(historyArbitrary(one, true))] as const),
+  ...ALGORITHMS.map(
+    (algorithm) => [algorithm, withLists(historyArbitrary(algorithm, true))] as const,
+  ),
   ["refunds", BUSY_REFUNDS],
   ["changing limits", withLists(CHANGING_LIMITS)],
   ["moving periods", MOVING_PERIODS],
 ] as const) {
   test(`restarts change no answer of random histories: ${name}`, () =>
-    fc.assert(fc.property(withSomeEdges(histories), compare), { numRuns: sized(100, 10) }));
+    fc.assert(fc.property(withSomeEdges(histories), compareWithSteadyStore), {
+      numRuns: sized(100, 10),
+    }));
 }
 
 test("the text of limits gives the same limits again, also those of a region", () => {
@@ -106,30 +124,35 @@ test("the text of limits gives the same limits again, also those of a region", (
     concurrency({ limit: 1, ttl: "10s" }),
   ];
   const policy = createPolicy("api", { limits });
-  for (const own of [policy.limits, shareOfPolicy(policy, 3).limits])
-    assert.equal(JSON.stringify(readLimits(writeLimits(own))), JSON.stringify(own));
+  const regionalShare = shareOfPolicy(policy, 3);
+  for (const { limits: original } of [policy, regionalShare]) {
+    assert.equal(JSON.stringify(readLimits(writeLimits(original))), JSON.stringify(original));
+  }
 });
 
 const HOURLY = { api: { limits: [fixedWindow({ limit: 2, window: "1h" })] } };
 
-/** Creates a limiter on a store that can restart. `take(key, 0)` reads a count without changing it. */
+/** Creates a limiter on a store that can restart. */
 function open(options: InMemoryOptions & { clock: Clock }, limits = HOURLY.api.limits as Limit[]) {
-  const restarting = new Restarting(options);
-  const { store } = restarting;
+  const restartable = new RestartableStore(options);
+  const { store } = restartable;
   const limiter = createLimiter({
     policies: { api: { limits } },
     store: wrapStore(store),
     clock: options.clock,
   });
   const take = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
-  return { restarting, limiter, take };
+  const remainingOf = (key: string) => take(key, 0).remaining;
+  return { restartable, limiter, take, remainingOf };
 }
 
 test("keys may change, come and go between the pages of a snapshot", async () => {
-  const { restarting, limiter, take } = open({ clock: manualClock() });
+  const { restartable, limiter, take, remainingOf } = open({ clock: manualClock() });
   for (let key = 0; key < 3_000; key += 1) take(`${key}`);
-  const { saved, pages } = restarting;
-  Array.from(saved.changes()); // Discards the changes so far.
+  const { saved, pages } = restartable;
+  restartable.discardChanges();
+
+  // After each page, change keys near both ends: some that the snapshot has passed, and some that it has yet to reach.
   let round = 0;
   for (const page of saved.snapshot()) {
     pages.push(page);
@@ -141,10 +164,10 @@ test("keys may change, come and go between the pages of a snapshot", async () =>
     for (let key = 0; key < 1_500; key += 1) take(`${round}:${key}`);
     pages.push(...saved.changes());
   }
-  restarting.restart();
+  restartable.restart();
 
-  assert.equal(restarting.saved.size, saved.size);
-  const leftOf = (keys: string[]) => keys.map((key) => take(key, 0).remaining);
+  assert.equal(restartable.saved.size, saved.size);
+  const leftOf = (keys: string[]) => keys.map(remainingOf);
   assert.deepEqual(leftOf(["1", "2991"]), [0, 0], "keys that were taken again");
   assert.deepEqual(leftOf(["101", "2901"]), [2, 2], "keys that were reset");
   assert.deepEqual(leftOf(["1:0", "500"]), [1, 1], "a new key, and an unchanged one");
@@ -152,48 +175,51 @@ test("keys may change, come and go between the pages of a snapshot", async () =>
 
 test("a changed key is saved although its table shrinks before", () => {
   const clock = manualClock();
-  const { restarting, take } = open({ clock }, [tokenBucket({ capacity: 100, refill: "1/m" })]);
+  const { restartable, take, remainingOf } = open({ clock }, [
+    tokenBucket({ capacity: 100, refill: "1/m" }),
+  ]);
   for (let key = 0; key < 3_000; key += 1) take(`${key}`);
-  restarting.restart();
+  restartable.restart();
 
   take("late", 50);
-  clock.advanceMs(120_000);
-  // These checks sweep the others.
+  clock.advanceMs(2 * MINUTE_MS);
+  // The 3,000 buckets are full again. These checks sweep them away, and leave only "late" and "busy".
   for (let count = 0; count < 60_000; count += 1) take("busy");
-  assert.equal(restarting.saved.size, 2);
-  restarting.restart();
-  assert.equal(take("late", 0).remaining, 52);
+  assert.equal(restartable.saved.size, 2);
+  restartable.restart();
+  assert.equal(remainingOf("late"), 52, "50 left, and 2 refilled");
 });
 
 test("a snapshot leaves out the keys that have expired", () => {
   const clock = manualClock();
-  const { restarting, take } = open({ clock });
+  const { restartable, take } = open({ clock });
   take("old");
-  clock.advanceMs(3_600_000);
+  clock.advanceMs(HOUR_MS);
   take("new");
 
-  restarting.restart("snapshot");
-  assert.doesNotMatch(restarting.pages.join(), /"old"/);
+  restartable.restart("snapshot");
+  assert.doesNotMatch(restartable.pages.join(), /"old"/);
   assert.equal(take("new").remaining, 0);
 });
 
 for (const from of ["changes", "snapshot"] as const) {
   test(`keys without room keep their shared counts: ${from}`, () => {
-    const { restarting, take } = open({ clock: manualClock(), maxBytes: 10_000 });
+    const { restartable, take } = open({ clock: manualClock(), maxBytes: 10_000 });
+    // More keys than fit. Those without room are counted together, in shared counts.
     const keys = Array.from({ length: 300 }, (_, key) => `${key}`);
     for (const key of keys) take(key, 2);
 
-    restarting.restart(from);
+    restartable.restart(from);
     assert.ok(!keys.some((key) => take(key).allowed));
   });
 
   test(`a concurrency limit keeps its permits: ${from}`, async () => {
     const limits = [concurrency({ limit: 1, ttl: "10s" })];
-    const { restarting, limiter } = open({ clock: manualClock() }, limits);
+    const { restartable, limiter } = open({ clock: manualClock() }, limits);
     const reserve = () => limiter.reserve({ policy: "api", key: "backend" });
     const held = await reserve();
 
-    restarting.restart(from);
+    restartable.restart(from);
     assert.equal((await reserve()).allowed, false);
     assert.equal((await limiter.settle({ ...held })).settled, true);
   });
@@ -205,13 +231,14 @@ test("long logs and many permits are saved in short pages, and only as a whole",
     slidingLog({ limit: 5_000, window: "5s" }),
     concurrency({ limit: 5_000, ttl: "5s" }),
   ];
-  const { restarting, limiter } = open({ clock }, limits);
+  const { restartable, limiter } = open({ clock }, limits);
   const request = { policy: "api", key: "a" };
   const reserve = () => limiter.reserve(request).then(() => clock.advanceMs(1));
   const peek = () => limiter.peek({ ...request, cost: 4_500 });
   for (let count = 0; count < 2_500; count += 1) await reserve();
-  const { saved, pages } = restarting;
-  Array.from(saved.changes()); // Discards the changes so far.
+
+  const { saved, pages } = restartable;
+  restartable.discardChanges();
   for (const page of saved.snapshot()) {
     pages.push(page);
     if (pages.length !== 2) continue;
@@ -221,27 +248,28 @@ test("long logs and many permits are saved in short pages, and only as a whole",
   }
   assert.ok(pages.every((page) => page.length < 100_000));
 
+  // The reservations span 2.5 s. By 6.2 s, about half have expired, so the peek depends on the time of each.
   clock.advanceMs(3_700);
   const expected = await peek();
-  restarting.restart();
+  restartable.restart();
   assert.deepEqual(await peek(), expected);
 
   // If one of its pages is missing, the key is not loaded at all.
-  restarting.pages = [...restarting.saved.snapshot()].toSpliced(1, 1);
-  restarting.restart();
-  assert.equal(restarting.saved.size, 0);
+  restartable.pages = [...restartable.saved.snapshot()].toSpliced(1, 1);
+  restartable.restart();
+  assert.equal(restartable.saved.size, 0);
 });
 
 test("the shared counts of one policy do not take the room of another's limited keys in a restart", () => {
   const clock = manualClock();
-  const { restarting, limiter, take } = open({ clock, maxBytes: 10_000 });
+  const { restartable, limiter, take } = open({ clock, maxBytes: 10_000 });
   limiter.setPolicy("other" as "api", HOURLY.api);
   const takeOther = () => limiter.checkNow({ policy: "other" as "api", key: "a", cost: 2 })!;
   take("first", 2);
   takeOther();
   for (let key = 0; key < 300; key += 1) take(`${key}`, 2);
 
-  restarting.restart("snapshot");
+  restartable.restart("snapshot");
   assert.equal(takeOther().allowed, false);
 });
 
@@ -252,47 +280,49 @@ test("keys that were evicted do not take the room of limited keys in a restart",
     maxBytes: 200_000,
     random: { next: () => chance(seeded) },
   };
-  const { restarting, take } = open(options);
+  const { restartable, take } = open(options);
   const limited: string[] = [];
   for (let count = 0; count < 6_000; count += 1) {
+    // A cost of 2 uses up its key. Every tenth key keeps a unit, and so may be evicted.
     const cost = count % 10 === 0 ? 1 : 2;
     if (take(`${count}`, cost).remaining === 0) limited.push(`${count}`);
-    if (count % 50 === 0) restarting.pages.push(...restarting.saved.changes());
+    if (count % 50 === 0) restartable.pages.push(...restartable.saved.changes());
   }
 
-  const { size } = restarting.saved;
-  restarting.restart();
+  const { size } = restartable.saved;
+  restartable.restart();
   // The store had missed a few keys to evict, and the load finds room for them.
-  assert.ok(restarting.saved.size < size + 100, "the load keeps the bound");
+  assert.ok(restartable.saved.size < size + 100, "the load keeps the bound");
   assert.equal(limited.filter((key) => take(key).allowed).length, 0);
 
   options.maxBytes = 20_000;
-  restarting.restart();
-  assert.ok(restarting.saved.size < limited.length - 1_500, "a smaller store still drops keys");
+  restartable.restart();
+  assert.ok(restartable.saved.size < limited.length - 1_500, "a smaller store still drops keys");
 });
 
 test("a change of the wall clock needs a snapshot, which keeps the receipts valid", async () => {
   const clock = manualClock();
   const limits = [tokenBucket({ capacity: 10, refill: "1/m" })];
-  const { restarting, limiter, take } = open({ clock }, limits);
+  const { restartable, limiter, remainingOf } = open({ clock }, limits);
   const held = await limiter.reserve({ policy: "api", key: "a", cost: 8 });
-  assert.equal(restarting.saved.needsSnapshot, false);
+  assert.equal(restartable.saved.needsSnapshot, false);
 
-  clock.advanceMs(-3_600_000);
-  assert.equal(restarting.saved.needsSnapshot, true);
+  clock.advanceMs(-HOUR_MS);
+  assert.equal(restartable.saved.needsSnapshot, true);
 
-  restarting.restart("snapshot");
-  assert.equal(take("a", 0).remaining, 2);
+  restartable.restart("snapshot");
+  assert.equal(remainingOf("a"), 2);
 
   await limiter.settle(held, 3);
-  assert.equal(take("a", 0).remaining, 7);
+  assert.equal(remainingOf("a"), 7, "10 less the settled 3");
 });
 
 test("changes that nobody saves have a bound, and then need a snapshot", () => {
   const saved = new SavedStore({ clock: manualClock() });
   const policy = createPolicy("api", HOURLY.api);
-  // A cost above the limit stores no key.
-  for (let key = 0; key <= 500_000; key += 1) saved.check({ policy, key: `${key}`, cost: 3 });
+  const maxChanges = 500_000;
+  // A cost above the limit stores no key, but counts as a change.
+  for (let key = 0; key <= maxChanges; key += 1) saved.check({ policy, key: `${key}`, cost: 3 });
   assert.equal(saved.needsSnapshot, true);
   assert.equal([...saved.changes()].length, 1);
 
@@ -301,13 +331,15 @@ test("changes that nobody saves have a bound, and then need a snapshot", () => {
 });
 
 test("a page of this version stays readable, and one of another version is rejected", () => {
-  const { restarting, take } = open({ clock: manualClock() });
+  const { restartable, take } = open({ clock: manualClock() });
+  // The keys "a" and "b" have each used one unit. A row "k" has one key; a row "p" packs the numbers of keys in Base64.
   const rows =
     '["k","api","a",0,[1767225600000000,1]],["p","api",["b"],0,"AACBGCEdGUMAAAAAAADwPw==",[1]]';
-  const page = `["fixed-window fw,3600000000 2"],[${rows}],0]`;
-  restarting.saved.reader().read(`[3,${page}`);
+  const pageOfVersion = (version: number) =>
+    `[${version},["fixed-window fw,3600000000 2"],[${rows}],0]`;
+  restartable.saved.reader().read(pageOfVersion(3));
   assert.equal(take("a").remaining, 0);
   assert.equal(take("b").remaining, 0);
 
-  assert.throws(() => restarting.saved.reader().read(`[2,${page}`), /its format is 2, not 3/);
+  assert.throws(() => restartable.saved.reader().read(pageOfVersion(2)), /its format is 2, not 3/);
 });

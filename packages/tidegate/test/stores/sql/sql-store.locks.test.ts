@@ -1,4 +1,8 @@
-// Calls on a row that other nodes keep locked.
+// The SQL store has a row for each key. If another node has locked it, the database skips the row, and the store tries
+// its calls again in the next transaction. Locks of changing holders are contention: calls wait for up to five seconds,
+// beyond their timeout. One holder that stays for a second is an outage for that key.
+//
+// The fake database skips the row of the key "busy" in its next `locksLeft` transactions that want to lock it.
 // Needs its own process: it replaces the clock, which a limiter of an earlier file may still read.
 
 import assert from "node:assert/strict";
@@ -11,11 +15,15 @@ import { SqlStore } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
 
+const TIMEOUT_MS = 250;
+/** The time of a transaction that skips the row. Others take no time. */
+const SKIP_MS = 50;
+
 const limitOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
 const busy = { policy: "api", key: "busy" } as const;
 const BUSY_ROW = "k:api:busy";
 
-/** The row is skipped `locksLeft` times. Each such transaction takes 50 ms of the timeout of 250 ms. */
+/** Opens a limiter on the fake database. By default, a key gets 3 units, which never return. */
 async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -25,7 +33,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   vi.spyOn(Date, "now").mockImplementation(() => clock.now() / 1_000);
   const store = new SqlStore({
     name: "the database",
-    timeoutMs: 250,
+    timeoutMs: TIMEOUT_MS,
     async transact({ names, toLock, work }) {
       if (database.isDown) throw new Error("no connection");
 
@@ -44,13 +52,13 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
         assert.ok(!skipped.has(name));
         rows.set(name, text);
       }
-      if (skipped.size > 0) await timer.advanceMs(50);
+      if (skipped.size > 0) await timer.advanceMs(SKIP_MS);
     },
   });
 
   const limiter = createLimiter({
     store: wrapStore(asShared(store)),
-    policies: { api: { limits: limitOf(3), timeout: 250, ...policy } },
+    policies: { api: { limits: limitOf(3), timeout: TIMEOUT_MS, ...policy } },
     telemetry: { onWarning() {} },
     internal: { timer },
   });
@@ -63,8 +71,9 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: calls wait for a lock beyond their timeout, and get the last units`, async (t) => {
     const { limiter, database } = await open(t, { coordination, limits: limitOf(20) });
-    database.locksLeft = 60;
+    database.locksLeft = 3_000 / SKIP_MS;
 
+    // Together, they take exactly the limit of 20.
     const decisions = await Promise.all([
       limiter.reserve(busy),
       limiter.check(busy, { id: "first" }),
@@ -79,7 +88,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 
 test("a check that gets no lock in five seconds is denied, and never charged", async (t) => {
   const { limiter, database, used } = await open(t);
-  database.locksLeft = 5_000 / 50;
+  database.locksLeft = 5_000 / SKIP_MS;
   assert.equal((await limiter.check(busy)).source, "overload");
   database.locksLeft = 0;
   assert.equal(await used(), 0);
@@ -89,19 +98,20 @@ test("a batch on a locked key is served in the end, and other keys pass meanwhil
   const { limiter, database, used } = await open(t, { limits: limitOf(10_000) });
   database.locksLeft = sized(40, 10);
   // More than the 1,024 calls of a transaction.
-  const length = sized(3_000, 1_100);
+  const floodSize = sized(3_000, 1_100);
 
-  const flood = Array.from({ length }, () => limiter.check(busy));
+  const flood = Array.from({ length: floodSize }, () => limiter.check(busy));
   assert.equal((await limiter.check({ ...busy, key: "other" })).source, "store");
-  assert.ok(database.locksLeft > 0);
+  assert.ok(database.locksLeft > 0, "the busy row is still locked");
 
   const allowed = (await Promise.all(flood)).filter((decision) => decision.allowed);
-  assert.equal(allowed.length, length);
-  assert.equal(await used(), length);
+  assert.equal(allowed.length, floodSize);
+  assert.equal(await used(), floodSize);
 });
 
 test("a transaction that stays open is an outage for its key, and only the first check waits for it", async (t) => {
   const { limiter, database, used } = await open(t);
+  // Enough for one wait of a second (20 skips) and a skip for each later check, but not for a second wait.
   database.locksLeft = 33;
   database.isStuck = true;
 
@@ -117,12 +127,12 @@ test("a transaction that stays open is an outage for its key, and only the first
 
 test("close() waits for a check that has no lock yet", async (t) => {
   const { limiter, database } = await open(t);
-  database.locksLeft = 20;
+  database.locksLeft = 1_000 / SKIP_MS;
 
   const decision = limiter.check(busy);
   await limiter.close();
 
-  assert.ok(database.locksLeft < 0);
+  assert.ok(database.locksLeft < 0, "a transaction has got the lock");
   assert.equal((await decision).source, "store");
 });
 
@@ -140,6 +150,8 @@ test("timeouts apply again after a failure", async (t) => {
 test("a denial that begins a block waits for the row", async (t) => {
   const { limiter, database } = await open(t, { blockFor: "1h" });
   await limiter.check({ ...busy, cost: 2 });
+
+  // This exceeds the limit of 3. A plain denial would need no lock, but this one must write the block.
   database.locksLeft = 2;
   await limiter.check({ ...busy, cost: 2 });
   assert.equal((await limiter.peek(busy)).allowed, false);
@@ -151,5 +163,5 @@ test("a denial that is charged waits for the row", async (t) => {
     database.locksLeft = locksLeft;
     await limiter.check({ ...busy, cost: 2 }, { chargeDenied: true });
   }
-  assert.equal(await used(), 4);
+  assert.equal(await used(), 4, "2 allowed units, and 2 denied ones");
 });

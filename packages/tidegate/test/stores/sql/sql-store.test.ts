@@ -1,5 +1,6 @@
-// Random histories of calls on a database that the test drives step by step: a transaction may roll back, fail, or
-// answer late, before or after its commit.
+// The SQL store queues its calls, and decides them in one transaction at a time. The main test runs random histories on
+// a database that it drives step by step: a transaction may roll back, fail, or answer late, before or after its
+// commit.
 //
 // The model is a count for each key, and a FIFO queue of calls with one transaction in flight. A failure rejects the
 // calls of its transaction. A timeout also rejects the calls behind it, which must never be charged.
@@ -22,6 +23,8 @@ import { SqlStore } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
+const STEPS = 300;
+/** No history reaches it. */
 const LIMIT = 1_000_000;
 const TIMEOUT_MS = 1_000;
 /** The most calls that the store puts into one transaction. */
@@ -109,93 +112,128 @@ class QueueModel {
   }
 }
 
-/** Lets the transaction in flight take its next step, in the database and in the model. */
-function advanceTransaction(
-  database: ManualDatabase,
-  model: QueueModel,
-  random: SeededRandom,
-): void {
-  if (model.inFlight === undefined) return;
-  const { transaction, resolve, reject } = database.begun.at(-1)!;
-  if (random.below(6) === 0) {
-    reject(new Error("the connection was lost"));
-    model.end();
-  } else if (model.inFlight.committed !== undefined) {
-    resolve();
-    model.end(model.inFlight.committed);
-  } else {
-    if (random.below(3) === 0) database.rollBack(transaction);
-    database.commit(transaction);
-    model.commit();
+const oneIn = (random: SeededRandom, count: number) => random.below(count) === 0;
+
+/** The store and its model. Each kind of step acts on both. */
+class History {
+  readonly #random: SeededRandom;
+  readonly #database = new ManualDatabase();
+  readonly #timer = createManualTimer(this.#database.clock);
+  readonly #store: SqlStore;
+  readonly #model = new QueueModel();
+  #unanswered: ModelCall[] = [];
+
+  constructor(seed: number) {
+    this.#random = createSeededRandom(seed);
+    vi.spyOn(systemTimer, "after").mockImplementation(this.#timer.after);
+    this.#store = new SqlStore(this.#database);
+    // The store measures a call's wait under load in real time. sql-store.overload.slow.test.ts covers that bound.
+    this.#store.patienceMs = () => Number.POSITIVE_INFINITY;
+  }
+
+  /** Takes a random step, and compares the store with the model. */
+  async takeStep(step: number): Promise<void> {
+    const kind = this.#random.pick([
+      "calls",
+      "calls",
+      "database",
+      "database",
+      "time",
+      "late answer",
+    ]);
+    if (kind === "calls") this.#sendBurst();
+    else if (kind === "time") await this.#passTime();
+    else if (kind === "database") this.#advanceTransaction();
+    else this.#answerLate();
+    this.#model.beginNext();
+
+    // Two ticks: one for the answers to arrive, and one for the store to begin its next transaction.
+    await settled().then(settled);
+    this.#compareAnswers(`step ${step}, ${kind}`);
+    this.#compareTransactions(step);
+  }
+
+  /** Sends a few checks, or rarely more than fit into one transaction. */
+  #sendBurst(): void {
+    const count = oneIn(this.#random, 40) ? MAX_CALLS + 5 : this.#random.between(1, 3);
+    for (let sent = 0; sent < count; sent += 1) this.#sendCheck();
+  }
+
+  #sendCheck(): void {
+    const call: ModelCall = {
+      key: this.#random.pick(["a", "b", "c"]),
+      cost: this.#random.below(4),
+    };
+    this.#unanswered.push(call);
+    this.#model.queue.push(call);
+    this.#store.check({ policy, key: call.key, cost: call.cost }).then(
+      ({ remaining }) => {
+        call.actual = LIMIT - remaining;
+      },
+      ({ code }) => {
+        call.actual = code;
+      },
+    );
+  }
+
+  async #passTime(): Promise<void> {
+    const ms = this.#random.pick([1, 400, TIMEOUT_MS - 1, TIMEOUT_MS]);
+    await this.#timer.advanceMs(ms);
+    this.#model.pass(ms);
+  }
+
+  /** The transaction in flight commits, and at its next step answers. It may lose its connection before either. */
+  #advanceTransaction(): void {
+    const { inFlight } = this.#model;
+    if (inFlight === undefined) return;
+
+    const { transaction, resolve, reject } = this.#database.begun.at(-1)!;
+    if (oneIn(this.#random, 6)) {
+      reject(new Error("the connection was lost"));
+      this.#model.end();
+    } else if (inFlight.committed !== undefined) {
+      resolve();
+      this.#model.end(inFlight.committed);
+    } else {
+      if (oneIn(this.#random, 3)) this.#database.rollBack(transaction);
+      this.#database.commit(transaction);
+      this.#model.commit();
+    }
+  }
+
+  /** Lets a transaction whose time is over try to commit, and answer. The model expects no effect. */
+  #answerLate(): void {
+    const aborted = this.#random.pick(this.#database.aborted);
+    const late = this.#database.begun.find(({ transaction }) => transaction === aborted);
+    if (late === undefined) return;
+
+    this.#database.commit(late.transaction);
+    if (oneIn(this.#random, 2)) late.resolve();
+    else late.reject(new Error("the transaction was cancelled"));
+  }
+
+  #compareAnswers(label: string): void {
+    for (const { actual, expected } of this.#unanswered) {
+      assert.equal(actual, expected, `${label}: ${actual}, not ${expected}`);
+    }
+    this.#unanswered = this.#unanswered.filter(({ actual }) => actual === undefined);
+  }
+
+  /** Each timeout aborts its transaction, and only the transaction in flight has a timer. */
+  #compareTransactions(step: number): void {
+    const { begun, aborted } = this.#database;
+    const model = this.#model;
+    assert.deepEqual(
+      { step, begun: begun.length, aborted: aborted.length, timers: this.#timer.size },
+      { step, begun: model.begun, aborted: model.timeouts, timers: model.inFlight ? 1 : 0 },
+    );
   }
 }
 
-/** Lets a transaction whose time is over try to commit, and answer. The model expects no effect. */
-function answerLate(database: ManualDatabase, random: SeededRandom): void {
-  const aborted = random.pick(database.aborted);
-  const late = database.begun.find(({ transaction }) => transaction === aborted);
-  if (late === undefined) return;
-  database.commit(late.transaction);
-  if (random.below(2) === 0) late.resolve();
-  else late.reject(new Error("the transaction was cancelled"));
-}
-
-for (let history = 0; history < sized(50, 5); history += 1) {
-  test(`history ${history + 1}: calls keep their order, and none is charged behind a late transaction`, async () => {
-    const random = createSeededRandom(SEED + history);
-    const database = new ManualDatabase();
-    const timer = createManualTimer(database.clock);
-    vi.spyOn(systemTimer, "after").mockImplementation(timer.after);
-    const store = new SqlStore(database);
-    // It is measured in real time; sql-store.overload.slow.test.ts covers it.
-    store.patienceMs = () => Number.POSITIVE_INFINITY;
-    const model = new QueueModel();
-    let open: ModelCall[] = [];
-    const send = () => {
-      const call: ModelCall = { key: random.pick(["a", "b", "c"]), cost: random.below(4) };
-      open.push(call);
-      model.queue.push(call);
-      store.check({ policy, key: call.key, cost: call.cost }).then(
-        ({ remaining }) => {
-          call.actual = LIMIT - remaining;
-        },
-        ({ code }) => {
-          call.actual = code;
-        },
-      );
-    };
-
-    for (let step = 0; step < 300; step += 1) {
-      const kind = random.pick(["calls", "calls", "database", "database", "time", "late answer"]);
-      if (kind === "calls") {
-        const count = random.below(40) === 0 ? MAX_CALLS + 5 : random.between(1, 3);
-        for (let sent = 0; sent < count; sent += 1) send();
-      } else if (kind === "time") {
-        const ms = random.pick([1, 400, TIMEOUT_MS - 1, TIMEOUT_MS]);
-        await timer.advanceMs(ms);
-        model.pass(ms);
-      } else if (kind === "database") {
-        advanceTransaction(database, model, random);
-      } else {
-        answerLate(database, random);
-      }
-      model.beginNext();
-
-      await settled().then(settled);
-      for (const { actual, expected } of open) {
-        assert.equal(actual, expected, `step ${step}, ${kind}: ${actual}, not ${expected}`);
-      }
-      open = open.filter(({ actual }) => actual === undefined);
-      assert.deepEqual(
-        {
-          step,
-          begun: database.begun.length,
-          aborted: database.aborted.length,
-          timers: timer.size,
-        },
-        { step, begun: model.begun, aborted: model.timeouts, timers: model.inFlight ? 1 : 0 },
-      );
-    }
+for (let index = 0; index < sized(50, 5); index += 1) {
+  test(`history ${index + 1}: calls keep their order, and none is charged behind a late transaction`, async () => {
+    const history = new History(SEED + index);
+    for (let step = 0; step < STEPS; step += 1) await history.takeStep(step);
   });
 }
 
@@ -204,6 +242,8 @@ test("the database closes after the last limiter, once the transaction in flight
   const database = Object.assign(new ManualDatabase(), { close });
   vi.spyOn(systemTimer, "after").mockImplementation(createManualTimer(database.clock).after);
   const store = new SqlStore(database);
+
+  // Two limiters use the store, and the first one closes.
   store.attach();
   store.attach();
   await store.detach();
@@ -222,6 +262,7 @@ test("the database closes after the last limiter, once the transaction in flight
 
 test("sweeps keep up with new rows, even if each transaction adds only one", async () => {
   const now = createManualClock().now();
+  // `sweep` is the number of expired rows that the store asks a transaction to delete.
   let swept = 0;
   const store = new SqlStore({
     name: "the database",

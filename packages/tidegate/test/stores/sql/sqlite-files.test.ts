@@ -1,4 +1,8 @@
-// The directory of the SQLite store, and files that are deleted or replaced while processes run.
+// The SQLite store keeps three files in its directory: the database, its write-ahead log ("-wal"), and the index of
+// that log ("-shm"). If one is deleted or replaced, a connection would go on counting in the old file, apart from every
+// later process. So the store watches the files, and opens them again.
+//
+// All tests take from one key with 100 units, which never return, and compare the units that remain.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -30,7 +34,7 @@ function open(context: TestContext, directory = temporaryFolder("sqlite")) {
 }
 
 /** Takes one unit in a new process, and returns the rest. */
-function takeElsewhere(directory: string): number {
+function takeInNewProcess(directory: string): number {
   const program = `
     import { createLimiter } from "tidegate";
     import { sqliteStore } from "tidegate/sqlite";
@@ -55,11 +59,15 @@ test("the path of a file is rejected at once", () => {
 
 test("the first call creates the directory, and other users cannot read the counts", async (context) => {
   const { take, directory, file } = open(context, join(temporaryFolder("sqlite"), "a", "b"));
+  // Give an eager store the time to create it.
   for (let tick = 0; tick < 5; tick += 1) await new Promise(setImmediate);
   assert.equal(existsSync(dirname(directory)), false);
 
   assert.equal(await take(1), 99);
-  for (const path of [directory, file, `${file}-wal`]) assert.equal(statSync(path).mode & 0o77, 0);
+  const accessOfOthers = 0o077;
+  for (const path of [directory, file, `${file}-wal`]) {
+    assert.equal(statSync(path).mode & accessOfOthers, 0);
+  }
 });
 
 test("a file that is no database stays as it is, and the warning has the path and the remedy", async (context) => {
@@ -74,6 +82,7 @@ test("a file that is no database stays as it is, and the warning has the path an
   assert.match(readFileSync(file, "utf8"), /^These are no counts/);
 });
 
+/** What an operator might delete, and its paths for a given database file. */
 const DELETIONS: Record<string, (file: string) => string[]> = {
   file: (file) => [file],
   directory: (file) => [dirname(file)],
@@ -81,18 +90,21 @@ const DELETIONS: Record<string, (file: string) => string[]> = {
 };
 
 for (const [name, pathsOf] of Object.entries(DELETIONS)) {
+  // Each case starts a process, so only the first is among the quick tests.
   const tags = name === "file" ? [] : "long";
 
   test(`the ${name} is deleted: a running process keeps the counts, and shares them`, {
     tags,
   }, async (context) => {
     const { limiter, take, directory, file } = open(context);
+    // Two more limiters miss the deletion: one makes its next call much later, and one only closes.
     const idle = open(context, directory);
     const closing = open(context, directory);
     assert.equal(await take(78), 22);
     assert.equal(await idle.take(1), 21);
     assert.equal(await closing.take(1), 20);
 
+    // A call notices the deletion, and writes the files anew.
     for (const path of pathsOf(file)) rmSync(path, { recursive: true });
     await eventually(async () => {
       await limiter.peek(request);
@@ -101,7 +113,7 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
 
     assert.equal(await take(1), 19);
     await closing.limiter.close();
-    assert.equal(takeElsewhere(directory), 18);
+    assert.equal(takeInNewProcess(directory), 18);
     assert.equal(await idle.take(1), 17);
     assert.equal(await take(1), 16);
   });
@@ -113,9 +125,11 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
     await take(80);
 
     for (const path of pathsOf(file)) rmSync(path, { recursive: true });
-    assert.equal(takeElsewhere(directory), 99);
+    assert.equal(takeInNewProcess(directory), 99, "the new process finds no counts");
+
+    // Whichever count survives, both processes share it from now on.
     const left = await take(1);
-    assert.equal(takeElsewhere(directory), left - 1);
+    assert.equal(takeInNewProcess(directory), left - 1);
     assert.equal(await take(1), left - 2);
   });
 }
@@ -129,6 +143,7 @@ test("a file that replaces the database does not get the old log", async (contex
 
   renameSync(backup.file, file);
 
-  assert.equal(takeElsewhere(directory), 69);
+  // The backup has 70 units left. The old log says 20.
+  assert.equal(takeInNewProcess(directory), 69);
   assert.equal(await take(1), 68);
 });

@@ -1,4 +1,5 @@
-// The warning about a Redis that deletes counts if its memory is full.
+// A Redis whose maxmemory-policy is not "noeviction" deletes counts if its memory is full. The store reads that setting
+// from INFO, at most once a minute, and warns of it once. The tests ping a store over a fake Redis.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -7,14 +8,21 @@ import { RedisStore } from "../../../../src/stores/redis/redis-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { settled } from "../../../support/manual-timer.ts";
 
-/** Pings a Redis three times, a minute apart, and returns the warnings. It answers INFO with `first`, then `later`. */
-async function warningsOf(first: string | Error, later = first): Promise<string[]> {
-  let info = first;
+const PINGS = 3;
+const MINUTE_MS = 60_000;
+
+/** Pings a Redis once a minute, and returns the warnings. Its answer to INFO may change after the first ping. */
+async function warningsOf(firstInfo: string | Error, laterInfo = firstInfo): Promise<string[]> {
+  let info = firstInfo;
   const clock = createManualClock();
   const warnings: string[] = [];
   const send = async (_key: string, [, script]: string[]) => {
-    if (script!.includes("since")) return `1 ${clock.now()}`;
-    if (!script!.includes("'INFO'")) return [1];
+    // The store detects lost data by a mark, "since writes". A count of writes that rises shows that none was lost.
+    const writesMark = script!.includes("since");
+    if (writesMark) return `1 ${clock.now()}`;
+
+    const readsInfo = script!.includes("'INFO'");
+    if (!readsInfo) return [1];
     if (info instanceof Error) throw info;
     return info;
   };
@@ -33,11 +41,11 @@ async function warningsOf(first: string | Error, later = first): Promise<string[
   );
 
   store.attach({ onWarning: ({ message }) => void warnings.push(message) });
-  for (let time = 0; time < 3; time += 1) {
+  for (let ping = 0; ping < PINGS; ping += 1) {
     await store.ping();
     await settled();
-    info = later;
-    clock.advanceMs(60_000);
+    info = laterInfo;
+    clock.advanceMs(MINUTE_MS);
   }
 
   return warnings;
