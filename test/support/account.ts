@@ -1,4 +1,5 @@
-// Sends requests of a fleet, records them in a ledger, and compares the ledger with Redis.
+// Connects the calls of a race to its ledger. The ledger knows the least and the most units that can be in use in each
+// account, which is a policy and a key. These functions record a call in it, and compare those bounds with Redis.
 
 import assert from "node:assert/strict";
 import { eventually } from "./eventually.ts";
@@ -32,15 +33,15 @@ export async function readAccount(
   client: RedisReader,
   { policy, key }: Pick<Entry, "policy" | "key">,
 ): Promise<number> {
-  const seen = ledger.peek({ policy, key });
+  const assertPossible = ledger.peek({ policy, key });
   const units = await unitsInRedis(client, policy, key);
-  seen(units);
+  assertPossible(units);
   return units;
 }
 
 /**
  * Compares all accounts with Redis and with `peek`, when no call is in flight any more. Returns the units in use, and
- * the number of accounts whose sum is exact.
+ * the number of exact accounts: those in which no unanswered call has left a doubt.
  */
 export async function checkAccounts(
   ledger: Ledger,

@@ -1,5 +1,6 @@
 // Moves the steps of random histories to the edges: to the microsecond in which a window, a block or a record ends,
-// and to the cost that just fits. Independent random numbers hardly ever hit them.
+// and to the cost that just fits. Independent random numbers hardly ever hit them. An edge depends on the state of its
+// key, so a step is only drawn with aims (see aims.ts), and an EdgeFinder resolves them while the history runs.
 
 import type { Decision } from "tidegate";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
@@ -17,10 +18,11 @@ const RECORD_US: Partial<Record<Act, number>> = { named: 5e6, reserve: 10e6, hol
 /** A bucket may take a century to fill. Several such pauses would leave the range of exact numbers. */
 const LONGEST_GAP_US = 400 * 86_400e6;
 
-/** Returns no aim in half of the cases. */
+/** Returns no aim in half of the cases. Here and below, a value is listed several times to draw it more often. */
 function aimArbitrary<const Kind>(...kinds: Kind[]) {
   const aim = fc.record({
     kind: fc.constantFrom(...kinds),
+    // 720 numbers divide evenly among lists of most small lengths.
     pick: fc.nat(719),
     offset: fc.constantFrom(0, 0, 1, -1),
   });
@@ -95,7 +97,7 @@ export class EdgeFinder {
     return {
       ...step,
       cost: this.#aimCost(cost, policy, step),
-      others: step.others.map((one) => ({ ...one, cost: this.#aimCost(others, other, one) })),
+      others: step.others.map((part) => ({ ...part, cost: this.#aimCost(others, other, part) })),
     };
   }
 
@@ -119,8 +121,8 @@ export class EdgeFinder {
         return nowUs - (nowUs % windowUs) + windowUs + offset;
       case "since": {
         // A clock that steps back by a window is an edge too.
-        const own = [windowUs, windowUs, windowUs, 2 * windowUs, -windowUs];
-        const spanUs = choose([...own, ...own, ...RECORD_SPANS_US], pick);
+        const windowSpans = [windowUs, windowUs, windowUs, 2 * windowUs, -windowUs];
+        const spanUs = choose([...windowSpans, ...windowSpans, ...RECORD_SPANS_US], pick);
         return choose(this.#instants.slice(0, 3), pick) + spanUs + offset;
       }
       case "beyond": {
@@ -144,15 +146,9 @@ export class EdgeFinder {
     if (waits.length === 0) return nowUs;
     const [index, ms] = choose(waits, pick);
 
-    // The wait is rounded up to milliseconds. A binary search finds the microsecond in which it falls.
-    let before = 0;
-    let after = 1_000;
-    while (after - before > 1) {
-      const middle = (before + after) >> 1;
-      if (waitsAfter(middle)[index]! < ms) after = middle;
-      else before = middle;
-    }
-    return nowUs + 1_000 * (ms - 1) + after;
+    // The wait is rounded up to milliseconds. The microsecond in which it drops shows by how much.
+    const dropsAfterUs = findFirstUs((us) => waitsAfter(us)[index]! < ms);
+    return nowUs + 1_000 * (ms - 1) + dropsAfterUs;
   }
 
   #aimCost(aim: Aims["cost"], policy: Policy, { key, cost }: Step["others"][number]): number {
@@ -162,6 +158,18 @@ export class EdgeFinder {
     const aimed = (aim.kind === "left" ? remaining : limit) + aim.offset;
     return Math.min(Math.max(aimed, 0), MAX_UNITS);
   }
+}
+
+/** Finds the first microsecond of a millisecond from which a condition holds, by a binary search. */
+function findFirstUs(holdsAfter: (us: number) => boolean): number {
+  let before = 0;
+  let after = 1_000;
+  while (after - before > 1) {
+    const middle = (before + after) >> 1;
+    if (holdsAfter(middle)) after = middle;
+    else before = middle;
+  }
+  return after;
 }
 
 const choose = <Value>(values: readonly Value[], pick: number) => values[pick % values.length]!;

@@ -6,12 +6,13 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import type { Client } from "@grpc/grpc-js";
 import { eventually } from "./eventually.ts";
-import { startRedis } from "./redis-server.ts";
+import { type RedisServer, startRedis } from "./redis-server.ts";
 import { startTidegate } from "./tidegate-process.ts";
 
 const PROTO = fileURLToPath(
   new URL("../../packages/server/proto/tidegate/v1/rate_limiter.proto", import.meta.url),
 );
+const KEY = "exact";
 const LIMIT = 1_000;
 const WINDOW_US = 60_000_000;
 /** The bucket refills at 10/s: so slowly that checks one after another empty it, even on a busy machine. */
@@ -92,28 +93,32 @@ export async function showExactness(
       checks.push(client.check);
     }
 
-    let turn = 0;
-    const world: World = {
-      check(policy, key, cost) {
-        turn += 1;
-        return checks[turn % checks.length]!(policy, key, cost);
-      },
-      async nowUs() {
-        const [seconds, microseconds] = await redis.client.time();
-        return Number(seconds) * 1_000_000 + Number(microseconds);
-      },
-      async state(policy, key) {
-        const value = await redis.client.getBuffer(`tidegate:v3:{${policy}:${key}}`);
-        if (value === null) throw new Error(`Redis holds nothing for ${policy}:${key}`);
-        // The numbers are doubles, and follow the text of the rule.
-        const at = value.indexOf("|") + 1;
-        return [value.readDoubleLE(at), value.readDoubleLE(at + 8)];
-      },
-    };
+    const world = createWorld(redis, checks);
     return [await showWindow(world, options), await showBucket(world, options)];
   } finally {
     for (const stop of stops) await stop();
   }
+}
+
+function createWorld(redis: RedisServer, checks: readonly Check[]): World {
+  let turn = 0;
+  return {
+    check(policy, key, cost) {
+      turn += 1;
+      return checks[turn % checks.length]!(policy, key, cost);
+    },
+    async nowUs() {
+      const [seconds, microseconds] = await redis.client.time();
+      return Number(seconds) * 1_000_000 + Number(microseconds);
+    },
+    async state(policy, key) {
+      const value = await redis.client.getBuffer(`tidegate:v3:{${policy}:${key}}`);
+      if (value === null) throw new Error(`Redis holds nothing for ${policy}:${key}`);
+      // The numbers are doubles of 8 bytes, and follow the text of the rule.
+      const at = value.indexOf("|") + 1;
+      return [value.readDoubleLE(at), value.readDoubleLE(at + 8)];
+    },
+  };
 }
 
 /**
@@ -128,9 +133,9 @@ async function showWindow(world: World, options: ExactnessOptions): Promise<Exac
   }, twoWindowsMs);
 
   const firstWindow = Math.floor((await world.nowUs()) / WINDOW_US);
-  const run = await sendRequests(world, "window", "exact", options);
+  const run = await sendRequests(world, "window", KEY, options);
 
-  const [lastStartUs, lastCount] = await world.state("window", "exact");
+  const [lastStartUs, lastCount] = await world.state("window", KEY);
   const endedWindows = lastStartUs / WINDOW_US - firstWindow;
   const recorded = endedWindows * LIMIT + lastCount;
   return {
@@ -149,13 +154,13 @@ async function showWindow(world: World, options: ExactnessOptions): Promise<Exac
  * until one is denied between two readings of the same period.
  */
 async function showBucket(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
-  const isOpened = await world.check("bucket", "exact", OPENING_COST);
+  const isOpened = await world.check("bucket", KEY, OPENING_COST);
   if (!isOpened) throw new Error("a full bucket denied");
   // Redis stores the instant at which the bucket is full again.
-  const [firstFullAtUs] = await world.state("bucket", "exact");
+  const [firstFullAtUs] = await world.state("bucket", KEY);
   const startUs = firstFullAtUs - OPENING_COST * PERIOD_US;
 
-  const run = await sendRequests(world, "bucket", "exact", {
+  const run = await sendRequests(world, "bucket", KEY, {
     ...options,
     requests: options.requests - 1,
   });
@@ -163,18 +168,20 @@ async function showBucket(world: World, options: ExactnessOptions): Promise<Exac
   let allowed = run.allowed + OPENING_COST;
   let unanswered = run.unanswered;
 
+  const countRefills = async () => Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
   let expected: number | undefined;
   while (expected === undefined) {
-    const before = Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
-    const taken = await world.check("bucket", "exact");
-    const after = Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
+    const refillsBefore = await countRefills();
+    const taken = await world.check("bucket", KEY);
+    const refillsAfter = await countRefills();
+
     requests += 1;
     if (taken === undefined) unanswered += 1;
     else if (taken) allowed += 1;
-    else if (before === after) expected = LIMIT + before;
+    else if (refillsBefore === refillsAfter) expected = LIMIT + refillsBefore;
   }
 
-  const [fullAtUs] = await world.state("bucket", "exact");
+  const [fullAtUs] = await world.state("bucket", KEY);
   return {
     limit: "token bucket",
     errors: run.errors,
@@ -219,7 +226,7 @@ async function sendRequests(
   return { requests: sent, errors, allowed, unanswered, seconds };
 }
 
-interface CheckLimit extends Client {
+interface RateLimiterClient extends Client {
   CheckLimit(
     request: { policy: string; key: string; cost: number },
     callback: (error: Error | null, response?: { allowed: boolean; source: string }) => void,
@@ -234,7 +241,7 @@ function openClient(port: number) {
   const loader = require("@grpc/proto-loader") as typeof import("@grpc/proto-loader");
   const proto = grpc.loadPackageDefinition(loader.loadSync(PROTO, { defaults: true }));
   const { RateLimiter } = (proto.tidegate as { v1: { RateLimiter: unknown } }).v1 as {
-    RateLimiter: new (address: string, credentials: unknown) => CheckLimit;
+    RateLimiter: new (address: string, credentials: unknown) => RateLimiterClient;
   };
 
   const client = new RateLimiter(`127.0.0.1:${port}`, grpc.credentials.createInsecure());

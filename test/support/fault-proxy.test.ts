@@ -1,4 +1,6 @@
-// The proxy of the fault suite simulates each kind of network, and nothing else.
+// Tests the TCP proxy with which other tests simulate network faults. Behind it is a server that sends each piece of
+// data back twice, so "a" is answered by "aa". The tests share one proxy, whose delays run on a manual timer, and each
+// leaves it passing data again.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -13,15 +15,15 @@ import { type FaultProxy, startFaultProxy } from "./fault-proxy.ts";
 interface Caller {
   readonly socket: Socket;
   /** All data that it has received. */
-  readonly heard: string;
+  readonly received: string;
   readonly isClosed: boolean;
 }
 
-function call(port: number): Caller {
+function openCaller(port: number): Caller {
   const socket = connect(port, "127.0.0.1");
-  const caller = { socket, heard: "", isClosed: false };
+  const caller = { socket, received: "", isClosed: false };
   socket.on("data", (piece) => {
-    caller.heard += piece;
+    caller.received += piece;
   });
   socket.on("error", () => {});
   socket.on("close", () => {
@@ -30,11 +32,11 @@ function call(port: number): Caller {
   return caller;
 }
 
-async function hears(caller: Caller, text: string): Promise<void> {
-  await eventually(() => assert.equal(caller.heard, text));
+async function untilReceived(caller: Caller, text: string): Promise<void> {
+  await eventually(() => assert.equal(caller.received, text));
 }
 
-async function closes(caller: Caller): Promise<void> {
+async function untilClosed(caller: Caller): Promise<void> {
   await eventually(() => assert.equal(caller.isClosed, true));
 }
 
@@ -47,34 +49,52 @@ describe("a fault proxy", () => {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   /** All data that clients have sent to the proxy. */
-  let asked = "";
+  let sentToProxy = "";
   let proxy: FaultProxy;
 
   beforeAll(async () => {
     echo.listen(0, "127.0.0.1");
     await once(echo, "listening");
     const { port } = echo.address() as { port: number };
-    proxy = await startFaultProxy({ target: port, timer, heard: (piece) => (asked += piece) });
+    proxy = await startFaultProxy({
+      target: port,
+      timer,
+      heard: (piece) => (sentToProxy += piece),
+    });
   });
   afterAll(async () => {
     await proxy.stop();
     echo.close();
   });
 
+  /** Opens a connection, and proves that it works. The caller has then received "aa". */
+  async function openWorkingCaller(): Promise<Caller> {
+    const caller = openCaller(proxy.port);
+    caller.socket.write("a");
+    await untilReceived(caller, "aa");
+    return caller;
+  }
+
+  /** Sends a piece that gets no reply, and waits until the proxy has it. */
+  async function sendToProxy(caller: Caller, piece: string): Promise<void> {
+    const expectedLength = sentToProxy.length + piece.length;
+    caller.socket.write(piece);
+    await eventually(() => assert.equal(sentToProxy.length, expectedLength));
+  }
+
   test("forwards data, counts connections, and reports requests", async () => {
-    const caller = call(proxy.port);
+    const caller = openCaller(proxy.port);
     caller.socket.write("ab");
-    await hears(caller, "abab");
+    await untilReceived(caller, "abab");
     assert.equal(proxy.accepted, 1);
-    assert.equal(asked, "ab");
+    assert.equal(sentToProxy, "ab");
     caller.socket.destroy();
   });
 
   test("delays both directions and keeps the order", async () => {
-    const caller = call(proxy.port);
-    caller.socket.write("a");
-    await hears(caller, "aa");
+    const caller = await openWorkingCaller();
 
+    // Each delayed piece sets a timer, so their number shows that the piece has reached the proxy.
     await proxy.turn({ kind: "delay", ms: 200 });
     caller.socket.write("b");
     await eventually(() => assert.equal(timer.size, 1));
@@ -85,75 +105,65 @@ describe("a fault proxy", () => {
     await eventually(() => assert.equal(timer.size, 2));
 
     await timer.advanceMs(199);
-    assert.equal(caller.heard, "aa");
+    assert.equal(caller.received, "aa");
     await timer.advanceMs(1);
-    await hears(caller, "aabbcc");
+    await untilReceived(caller, "aabbcc");
     caller.socket.destroy();
   });
 
   test("drops pieces; their connections stay silent, and later ones work", async () => {
-    const caller = call(proxy.port);
-    caller.socket.write("a");
-    await hears(caller, "aa");
+    const caller = await openWorkingCaller();
 
     await proxy.turn({ kind: "drop", percent: 100 });
-    const before = asked.length;
-    caller.socket.write("b");
-    await eventually(() => assert.equal(asked.length, before + 1));
+    await sendToProxy(caller, "b");
 
     await proxy.turn({ kind: "pass" });
     caller.socket.write("c");
-    const other = call(proxy.port);
+    const other = openCaller(proxy.port);
     other.socket.write("d");
-    await hears(other, "dd");
-    assert.equal(caller.heard, "aa");
+    await untilReceived(other, "dd");
+    assert.equal(caller.received, "aa");
     assert.equal(caller.isClosed, false);
     caller.socket.destroy();
     other.socket.destroy();
   });
 
   test("closes a connection in the middle of a reply", async () => {
-    const caller = call(proxy.port);
+    const caller = openCaller(proxy.port);
 
     await proxy.turn({ kind: "cut" });
     caller.socket.write("abcd");
-    await closes(caller);
-    assert.equal(caller.heard, "abcd", "half of the echo");
+    await untilClosed(caller);
+    assert.equal(caller.received, "abcd", "half of the echo");
     await proxy.turn({ kind: "pass" });
   });
 
   test("accepts connections and never responds, also on existing ones", async () => {
-    const caller = call(proxy.port);
-    caller.socket.write("a");
-    await hears(caller, "aa");
+    const caller = await openWorkingCaller();
 
     await proxy.turn({ kind: "mute" });
-    await closes(caller);
+    await untilClosed(caller);
 
-    const other = call(proxy.port);
-    const before = asked.length;
-    other.socket.write("b");
-    await eventually(() => assert.equal(asked.length, before + 1));
+    const ignored = openCaller(proxy.port);
+    await sendToProxy(ignored, "b");
 
     await proxy.turn({ kind: "pass" });
-    const third = call(proxy.port);
-    third.socket.write("c");
-    await hears(third, "cc");
-    assert.equal(other.heard, "");
+    const served = openCaller(proxy.port);
+    served.socket.write("c");
+    await untilReceived(served, "cc");
+    assert.equal(ignored.received, "");
 
     proxy.disconnect();
-    await closes(other);
-    await closes(third);
+    await untilClosed(ignored);
+    await untilClosed(served);
   });
 
   test("refuses connections, and listens on the same port afterwards", async () => {
-    const caller = call(proxy.port);
-    caller.socket.write("a");
-    await hears(caller, "aa");
+    const caller = await openWorkingCaller();
     const { port } = proxy;
 
     await proxy.turn({ kind: "refuse" });
-    await closes(caller);
+    await untilClosed(caller);
 
     const refused = connect(port, "127.0.0.1");
     const [error] = await once(refused, "error");
@@ -163,9 +173,9 @@ describe("a fault proxy", () => {
     await proxy.turn({ kind: "pass" });
     assert.equal(proxy.port, port);
     assert.equal(proxy.isListening, true);
-    const healed = call(port);
+    const healed = openCaller(port);
     healed.socket.write("b");
-    await hears(healed, "bb");
+    await untilReceived(healed, "bb");
     healed.socket.destroy();
   });
 
@@ -176,7 +186,7 @@ describe("a fault proxy", () => {
     const { port } = other.address() as { port: number };
 
     proxy.leadTo(port);
-    await hears(call(proxy.port), "elsewhere");
+    await untilReceived(openCaller(proxy.port), "elsewhere");
     other.close();
   });
 });

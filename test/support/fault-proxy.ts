@@ -1,5 +1,5 @@
-// A TCP proxy on the loopback, in front of a server. It simulates network faults that can change at run time. It loses,
-// delays or forwards each received piece as a whole, and never changes it.
+// A TCP proxy on the loopback, in front of a server. It simulates network faults, its "weather", which can change at
+// run time. It works on pieces, the chunks of data that a socket delivers, and never alters their bytes.
 
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -191,7 +191,7 @@ class Link {
   }
 
   #forward(piece: Buffer, { to, isReply, delayed }: Direction): void {
-    const { weather, timer, heard } = this.#proxy;
+    const { weather, heard } = this.#proxy;
     if (!isReply) heard?.(piece);
     if (to === undefined) return;
 
@@ -202,15 +202,20 @@ class Link {
       to.write(piece.subarray(0, Math.ceil(piece.length / 2)), () => this.end());
       this.#isSilent = true;
     } else if (weather.kind === "delay" || delayed.length > 0) {
-      // Each timer sends the oldest piece, so the order stays when the delay changes.
-      delayed.push(piece);
-      timer.after(weather.kind === "delay" ? weather.ms : 0, () => {
-        const oldest = delayed.shift();
-        if (oldest !== undefined && !this.#hasEnded) to.write(oldest);
-        if (delayed[0] === END) to.end(() => this.end());
-      });
+      this.#sendLater(piece, to, delayed);
     } else {
       to.write(piece);
     }
+  }
+
+  /** Each timer sends the oldest piece instead of its own, so the order stays when the delay changes. */
+  #sendLater(piece: Buffer, to: Socket, delayed: Buffer[]): void {
+    const { weather, timer } = this.#proxy;
+    delayed.push(piece);
+    timer.after(weather.kind === "delay" ? weather.ms : 0, () => {
+      const oldest = delayed.shift();
+      if (oldest !== undefined && !this.#hasEnded) to.write(oldest);
+      if (delayed[0] === END) to.end(() => this.end());
+    });
   }
 }

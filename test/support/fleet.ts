@@ -102,6 +102,7 @@ export async function startFleet(
       asked += 1;
       const worker = workers[position]!;
       await worker.ready;
+      // A value from another process has no type. The interface Fleet gives it one.
       return worker.call(method, args) as Promise<never>;
     },
     async kill(position, amidUs) {
@@ -115,12 +116,7 @@ export async function startFleet(
     },
     async clear() {
       await Promise.all(workers.map((_worker, position) => fleet.call(position, "renew")));
-      if ("clear" in store) {
-        await store.clear();
-      } else {
-        const servers = "nodes" in store ? store.nodes : [store];
-        for (const { client } of servers) await client.flushall();
-      }
+      await emptyStore(store);
     },
     async stop() {
       await Promise.all(
@@ -141,6 +137,15 @@ export async function startFleet(
   return fleet;
 }
 
+async function emptyStore(store: RedisServer | RedisCluster | FleetDatabase): Promise<void> {
+  if ("clear" in store) {
+    await store.clear();
+    return;
+  }
+  const servers = "nodes" in store ? store.nodes : [store];
+  for (const { client } of servers) await client.flushall();
+}
+
 interface Pending {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: Error) => void;
@@ -154,6 +159,7 @@ function startWorker(url: string): Worker {
     // Some tests empty the store between their cases.
     "--disable-warning=TIDEGATE_STORE_LOST_DATA",
   ];
+  // Both outputs of the worker go to this process's standard error.
   const child = fork(WORKER, [url], { execArgv, stdio: ["ignore", 2, 2, "ipc"] });
   running.add(child);
   return new Worker(child);
@@ -170,6 +176,7 @@ class Worker {
   #batch: Ask[] = [];
   #lastId = 0;
   #isGone = false;
+  /** Set by a kill that waits for the next batch. */
   #afterSend = () => {};
 
   constructor(child: ChildProcess) {
@@ -183,6 +190,7 @@ class Worker {
       return this.#pending.size;
     });
 
+    // The worker's first message says that it is ready.
     this.ready = Promise.race([
       once(child, "message").then(() => {}),
       this.gone.then(() => Promise.reject(new Error("the worker ended before it was ready"))),

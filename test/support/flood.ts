@@ -9,12 +9,12 @@ import { createManualTimer, settled } from "../../packages/tidegate/test/support
 import { asShared, type StandIn } from "./stores.ts";
 
 /** Calls that the store answers in a millisecond. */
-const CAPACITY = 20;
+const CALLS_PER_MS = 20;
 const ROUNDS = 10;
 const ROUND_MS = 10;
 const QUIET_KEYS = 1_000;
 export const FLOODER = "flooder";
-/** Reached only after calls of the flooder were shed. From then on, a cached denial answers. */
+/** The flooder's limit. It is high enough that the limiter must shed calls before a cached denial can answer them. */
 export const FLOOD_LIMIT = 800;
 
 export type PacedStore = ReturnType<typeof createPacedStore>;
@@ -31,7 +31,7 @@ export function createPacedStore({ slots = 1 } = {}) {
   const seen = new Set<string>();
   let isPaced = true;
 
-  const later = <Answer>(work: () => Answer) =>
+  const whenServed = <Answer>(work: () => Answer) =>
     new Promise<Answer>((resolve) => {
       const answer = () => resolve(work());
       if (isPaced) calls.push(answer);
@@ -39,9 +39,9 @@ export function createPacedStore({ slots = 1 } = {}) {
     });
 
   const store: StandIn = {
-    check: (part) => later(() => ({ ...memory.check(part), source: "store" as const })),
-    peek: (part) => later(() => ({ ...memory.peek(part), source: "store" as const })),
-    run: (command) => later(() => memory.run(command)),
+    check: (part) => whenServed(() => ({ ...memory.check(part), source: "store" as const })),
+    peek: (part) => whenServed(() => ({ ...memory.peek(part), source: "store" as const })),
+    run: (command) => whenServed(() => memory.run(command)),
     split: (parts) => (slots === 1 ? [parts] : parts.map((part) => [part])),
     // The limiter asks for the server of each call as soon as it arrives.
     nodeOf: (_policy, key) => {
@@ -66,7 +66,8 @@ export function createPacedStore({ slots = 1 } = {}) {
       isPaced = false;
       for (const answer of calls.splice(0)) answer();
     },
-    async advanceMs(ms: number, capacity = slots * CAPACITY): Promise<void> {
+    /** Lets time pass, and answers the oldest `capacity` calls in each millisecond. */
+    async advanceMs(ms: number, capacity = slots * CALLS_PER_MS): Promise<void> {
       for (let passed = 0; passed < ms; passed += 1) {
         for (const answer of calls.splice(0, capacity)) answer();
         await timer.advanceMs(1);
@@ -99,7 +100,8 @@ export async function assertFloodIsLimited(
   const sent: Promise<void>[] = [];
   for (let round = 0; round < ROUNDS; round += 1) {
     const quiet = Array.from({ length: QUIET_KEYS / ROUNDS }, (_, at) => `quiet-${round}-${at}`);
-    const flood = Array<string>(2 * CAPACITY * ROUND_MS).fill(FLOODER);
+    // Twice as many calls as the store answers in a round.
+    const flood = Array<string>(2 * CALLS_PER_MS * ROUND_MS).fill(FLOODER);
     sent.push(send("flood", flood), send("quiet", quiet));
     await arrival(quiet.at(-1)!);
     await paced.advanceMs(ROUND_MS);

@@ -1,4 +1,6 @@
-// Clients that send much and read nothing, for each port of a service. All of their input is valid in its protocol.
+// Hostile clients for the ports of a service, which send much and read nothing. Each flood tries to make the service
+// hold memory: for answers that nobody reads, or for requests that never end. All input is valid in its protocol, so
+// the service cannot simply reject it.
 
 import { connect, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
@@ -25,40 +27,40 @@ const http2 = (...frames: Buffer[]) => {
 const BATCH = "POST /v1/batch HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n";
 const UNFINISHED_HEADER = `GET / HTTP/1.1\r\n${`name: ${"x".repeat(60)}\r\n`.repeat(900)}`;
 
+/** Fits into one HTTP/2 frame. */
+const FRAME_BYTES = 16_000;
+
+/** Zeros are empty gRPC messages: a flag and a length of 0. */
+function emptyWatchMessages(): Buffer {
+  const messages = frame(FRAME.data, 0, 1, Buffer.alloc(FRAME_BYTES));
+  return http2(
+    head(1, "/grpc.health.v1.Health/Watch"),
+    times(500, () => messages),
+  );
+}
+
+/** 100 calls of 21 kB, each of which inflates to a service name of 2 MiB. A status that repeats it must escape "%". */
+function compressedHealthChecks(): Buffer {
+  // In Protobuf: the tag of the field "service", and the length 2 ** 21 as a varint.
+  const fieldHead = Buffer.from([10, 0x80, 0x80, 0x80, 1]);
+  const message = gzipSync(Buffer.concat([fieldHead, Buffer.alloc(2 ** 21, "a%")]));
+  const padded = Buffer.concat([message, Buffer.alloc(21_000 - message.length)]);
+  const compressedFlag = 1;
+  const bytes = prefixedWith(compressedFlag, padded);
+
+  const call = (id: number) => [
+    head(id, "/grpc.health.v1.Health/Check", literal("grpc-encoding", "gzip")),
+    frame(FRAME.data, 0, id, bytes.subarray(0, FRAME_BYTES)),
+    frame(FRAME.data, FLAG.endStream, id, bytes.subarray(FRAME_BYTES)),
+  ];
+  // The streams of a client have odd ids.
+  return http2(times(100, (index) => Buffer.concat(call(2 * index + 1))));
+}
+
 export const FLOODS: Readonly<Record<string, Flood>> = {
-  "empty messages on Health/Watch": {
-    port: "grpc",
-    connections: 2,
-    input() {
-      const messages = frame(FRAME.data, 0, 1, Buffer.alloc(16_000));
-      return http2(
-        head(1, "/grpc.health.v1.Health/Watch"),
-        times(500, () => messages),
-      );
-    },
-  },
-  "compressed health checks": {
-    port: "grpc",
-    connections: 1,
-    input() {
-      // The field "service", with 2,097,152 bytes that need an escape in a status.
-      const name = Buffer.concat([
-        Buffer.from([10, 0x80, 0x80, 0x80, 1]),
-        Buffer.alloc(2 ** 21, "a%"),
-      ]);
-      const message = gzipSync(name);
-      const padded = Buffer.concat([message, Buffer.alloc(21_000 - message.length)]);
-      const compressedFlag = 1;
-      const bytes = prefixedWith(compressedFlag, padded);
-      const call = (id: number) => [
-        head(id, "/grpc.health.v1.Health/Check", literal("grpc-encoding", "gzip")),
-        frame(FRAME.data, 0, id, bytes.subarray(0, 16_000)),
-        frame(FRAME.data, FLAG.endStream, id, bytes.subarray(16_000)),
-      ];
-      // The streams of a client have odd ids.
-      return http2(times(100, (index) => Buffer.concat(call(2 * index + 1))));
-    },
-  },
+  // Many requests or messages, whose answers are never read.
+  "empty messages on Health/Watch": { port: "grpc", connections: 2, input: emptyWatchMessages },
+  "compressed health checks": { port: "grpc", connections: 1, input: compressedHealthChecks },
   "pipelined requests for a dashboard file": {
     port: "admin",
     connections: 4,
@@ -70,6 +72,8 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
     connections: 50,
     input: () => "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1_800),
   },
+
+  // Requests that never end. A body with a Content-Length lacks its last byte.
   "bodies in tiny chunks": {
     port: "http",
     connections: 6,

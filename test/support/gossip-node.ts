@@ -1,4 +1,5 @@
-// HTTP transports on free ports of the loopback, for tests. Each records its messages and losses.
+// Starts the HTTP transports over which gossip nodes talk, on free ports of the loopback. A test node is only such a
+// transport, without a limiter, and records what it receives, rejects and loses.
 
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -35,7 +36,9 @@ export const STRANGER_TLS: PeerTls = {
 /** A transport and its events. */
 export interface TestNode {
   readonly transport: HttpTransport;
+  /** The messages that have arrived, as text. */
   readonly received: string[];
+  /** The reasons that the transport has reported for rejections, and for lost messages. */
   readonly rejected: string[];
   readonly lost: string[];
   /** Opens the transport, if it was started with `shut`. */
@@ -44,6 +47,7 @@ export interface TestNode {
 
 /** Options of a transport that differ from the default. */
 export interface TestNodeOptions extends Partial<HttpTransportOptions> {
+  /** The size of the largest message. */
   readonly maxBytes?: number;
   /** Does not open the transport. */
   readonly shut?: boolean;
@@ -56,8 +60,23 @@ export async function freeAddresses(count: number): Promise<string[]> {
   return addresses;
 }
 
-/** The members of each test, and those of their addresses that have no node yet. */
-const clusters = new WeakMap<object, { members: string[]; unused: string[] }>();
+const CLUSTER_SIZE = 5;
+
+/** The addresses of a test's nodes, and those of them that have no node yet. */
+interface Cluster {
+  readonly members: string[];
+  readonly unused: string[];
+}
+
+const clusterByTest = new WeakMap<Scope, Cluster>();
+
+/** Nodes must know each other's addresses when they start, so the first node of a test reserves them all. */
+async function reserveCluster(context: Scope): Promise<Cluster> {
+  const members = await freeAddresses(CLUSTER_SIZE);
+  const cluster = { members, unused: [...members] };
+  clusterByTest.set(context, cluster);
+  return cluster;
+}
 
 /** Starts a node, and closes it after the test. By default, the first five nodes of a test list each other. */
 export async function startNode(
@@ -68,12 +87,7 @@ export async function startNode(
   const rejected: string[] = [];
   const lost: string[] = [];
 
-  if (!clusters.has(context)) {
-    const members = await freeAddresses(5);
-    clusters.set(context, { members, unused: [...members] });
-  }
-  const { members, unused } = clusters.get(context)!;
-
+  const { members, unused } = clusterByTest.get(context) ?? (await reserveCluster(context));
   const transport = await httpTransport({
     listen: unused.shift() ?? "127.0.0.1:0",
     members,

@@ -1,5 +1,6 @@
-// Random histories of store operations, for tests that compare two stores: mixed policies of all algorithms, changed
-// limits, clock steps, batches, reservations, permits, ids, refunds, blocks after denials, and restarted limiters.
+// Draws random histories, for tests that compare two stores. A history is a list of steps on the keys "a" and "b", and
+// the policies that decide them. Each step moves the clock and runs one operation, its act. This file draws the limits
+// first, then the policies and the steps, and ends with three kinds of histories. hold-equal.ts runs them.
 
 import {
   type AlgorithmName,
@@ -92,6 +93,7 @@ const rateArbitrary = fc
     units: fc.constantFrom(1, 2, 3, 7, 10, 100, 1_000_000),
     per: fc.constantFrom("1s", "1s", "7s", "1m", "1h", "30d", "13ms"),
   })
+  // A large bucket with a slow refill would take too long to fill.
   .filter(({ capacity, units, per }) => !/[hd]$/.test(per) || capacity <= 1_000 * units);
 const softArbitrary = fc.oneof(
   { arbitrary: fc.constant(false), weight: 5 },
@@ -108,6 +110,8 @@ const calendarRuleArbitrary = fc.record({
   timeZone: fc.constantFrom("UTC", "Europe/Berlin", "America/New_York", "Asia/Kathmandu"),
   soft: softArbitrary,
 });
+
+// Rules that older seeds do not contain: sizes up to the largest, and calendars with other starts.
 
 const hugeArbitrary = fc.constantFrom(4_000_000_000_001, MAX_UNITS);
 const hugeWindowArbitrary = fc.record({
@@ -143,13 +147,16 @@ const calendarStartArbitrary = fc
  * The limits of each algorithm by its name in configuration. `name` gives them names.
  * @param isLatest whether to include rules that older seeds do not contain.
  */
-function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLatest: boolean) {
+function limitArbitraries(
+  name: fc.Arbitrary<{ readonly name?: string }>,
+  { isLatest }: { isLatest: boolean },
+) {
   /** Draws a rule with a name. With `isLatest`, one rule in six comes from `latest`. */
   const named = <Rule>(rule: fc.Arbitrary<Rule>, latest = rule) => {
-    const own = isLatest
+    const rules = isLatest
       ? fc.oneof({ arbitrary: rule, weight: 5 }, { arbitrary: latest, weight: 1 })
       : rule;
-    return fc.tuple(own, name).map(([one, names]) => ({ ...one, ...names }));
+    return fc.tuple(rules, name).map(([drawn, naming]) => ({ ...drawn, ...naming }));
   };
 
   const windowRule = named(windowRuleArbitrary, hugeWindowArbitrary);
@@ -184,14 +191,14 @@ function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLate
   } as const satisfies Record<AlgorithmName, fc.Arbitrary<Limit>>;
 }
 
-const UNNAMED = limitArbitraries(fc.constant({}), false);
+const UNNAMED = limitArbitraries(fc.constant({}), { isLatest: false });
 /** A limit keeps its count under its name, if the order of the limits changes. */
 const NAMED = limitArbitraries(
   fc.oneof(
     { arbitrary: fc.constant({}), weight: 3 },
     { arbitrary: fc.constantFrom("x", "y").map((name) => ({ name })), weight: 2 },
   ),
-  true,
+  { isLatest: true },
 );
 
 export const ALGORITHMS = Object.keys(UNNAMED) as AlgorithmName[];
@@ -326,16 +333,16 @@ export function historyArbitrary(
   const arbitraries = restarts ? NAMED : UNNAMED;
   const blocks = restarts ? SOME_BLOCKS : NO_BLOCKS;
   const checkedLimit = checkedLimits(arbitraries);
-  const own: fc.Arbitrary<Limit> = arbitraries[algorithm];
+  const testedLimit: fc.Arbitrary<Limit> = arbitraries[algorithm];
   const hasPermits = algorithm === "concurrency";
 
-  const alone = own.map((limit) => [limit]);
+  const alone = testedLimit.map((limit) => [limit]);
   const mixed = fc
-    .tuple(own, fc.array(checkedLimit, { maxLength: 2 }), fc.nat(2))
+    .tuple(testedLimit, fc.array(checkedLimit, { maxLength: 2 }), fc.nat(2))
     .map(([limit, rest, at]) => [...rest.slice(0, at), limit, ...rest.slice(at)]);
 
   const acts = hasPermits ? HELD_ACTS : CHECKED_ACTS;
-  const restart: readonly Act[] = hasPermits ? ["restart"] : LIMITER_ACTS;
+  const furtherActs: readonly Act[] = hasPermits ? ["restart"] : LIMITER_ACTS;
   const changed = hasPermits ? mixed : fc.array(checkedLimit, { minLength: 1, maxLength: 3 });
 
   return fc.record({
@@ -346,7 +353,7 @@ export function historyArbitrary(
     ),
     other: policyArbitrary("web", fc.array(checkedLimit, { minLength: 1, maxLength: 2 }), blocks),
     steps: restarts
-      ? stepsArbitrary([...acts, ...restart], latestCostArbitrary)
+      ? stepsArbitrary([...acts, ...furtherActs], latestCostArbitrary)
       : stepsArbitrary(acts, costArbitrary),
   });
 }
@@ -390,14 +397,19 @@ export const BUSY_REFUNDS: fc.Arbitrary<History> = fc
  */
 export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((hasPermits) => {
   const lists = fc.array(checkedLimits(NAMED), { minLength: hasPermits ? 0 : 1, maxLength: 4 });
-  const withPermits = fc.tuple(NAMED.concurrency, lists).map((both) => both.flat());
-  const others = lists.filter(({ length }) => length > 0);
-  const limits = hasPermits ? fc.oneof({ arbitrary: withPermits, weight: 4 }, others) : lists;
+  const withPermits = fc
+    .tuple(NAMED.concurrency, lists)
+    .map(([permits, rest]) => [permits, ...rest]);
+  const withoutPermits = lists.filter(({ length }) => length > 0);
+  const limits = hasPermits
+    ? fc.oneof({ arbitrary: withPermits, weight: 4 }, withoutPermits)
+    : lists;
 
+  // The last choice is full of characters that a store might use as separators.
   const choices = fc.constantFrom("", "", "pro", '!@|;,% [{"a":"b=c"}]');
   const policy = fc
     .tuple(policyArbitrary("api", limits, SOME_BLOCKS), choices)
-    .map(([one, choice]) => policyOf("api", optionsOf(one), choice));
+    .map(([drawn, choice]) => policyOf("api", optionsOf(drawn), choice));
 
   const acts = hasPermits ? HELD_ACTS : [...CHECKED_ACTS, "borrow" as const];
   const step = fc.record({
@@ -411,9 +423,9 @@ export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((hasPer
 
   return fc.record({
     policies: fc.array(policy, { minLength: 12, maxLength: 12 }),
-    other: policyArbitrary("web", others, NO_BLOCKS),
+    other: policyArbitrary("web", withoutPermits, NO_BLOCKS),
     steps: fc.array(
-      step.map((one) => ({ ...one, key: "a" })),
+      step.map((drawn) => ({ ...drawn, key: "a" })),
       { maxLength: 80, size: "max" },
     ),
   });
@@ -426,7 +438,7 @@ export function policyOf(name: string, drawn: PolicyOptions, choice = ""): Polic
   // Windows and logs of an even size have thresholds. That draws no number, so the kept seeds stay valid.
   const { limits, limitNames } = createPolicy(name, drawn);
   const watched = limitNames.filter((_, at) => isQuota(limits[at]!) && limits[at]!.limit % 2 === 0);
-  const thresholds = Object.fromEntries(watched.map((own) => [own, [0.5, 1]]));
+  const thresholds = Object.fromEntries(watched.map((limitName) => [limitName, [0.5, 1]]));
 
   const options = { ...drawn, thresholds };
   const policy = withChoice(createPolicy(name, options), choice);

@@ -1,5 +1,6 @@
-// One of the two sides that run a history: a store and its limiters. The limiters restart in the middle, like those of
-// a restarted process.
+// A random history (see histories.ts) runs on two sides, whose results are compared. A side is a store, the limiters on
+// it, and what a caller remembers between steps, such as receipts. A step has few random fields, so remainders of its
+// `id`, its `cost` and its index choose among the variants of an operation.
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { wrapStore } from "tidegate/internal";
@@ -68,6 +69,7 @@ export class Side {
     await Promise.all([...this.#node.limiters.values()].map((limiter) => limiter.close()));
   }
 
+  /** Takes all parts of a step's list, and remembers them for giveBackTaken(). */
   async takeEvery(step: Step): Promise<Outcome> {
     const parts = partsOf(this, step);
     const outcome = await this.store.run({ kind: "take", parts, receiptUs: 60_000_000 });
@@ -97,7 +99,8 @@ export class Side {
     const oldest = [...this.#borrowed].find(
       (taken) => taken.key === key && taken.receipt.marks.length === policy.limits.length,
     );
-    if (oldest !== undefined && index % 2 === 0) {
+    const isTurnToGiveBack = index % 2 === 0;
+    if (oldest !== undefined && isTurnToGiveBack) {
       this.#borrowed.delete(oldest);
       const { takenAt, receipt } = oldest;
       const thirds = 1 + (index % 3);
@@ -134,10 +137,12 @@ export class Side {
     const { store, limiters } = this.#node;
     const name = `${policy} ${inSlots}`;
     if (!limiters.has(name)) {
-      const both = [this.#history.policies[policy]!, this.#history.other];
-      const policies = Object.fromEntries(both.map((one) => [one.name, optionsOf(one)]));
-      const own = bareStore(inSlots ? splitByKey(store) : store);
-      limiters.set(name, createLimiter({ store: wrapStore(own), clock: this.#clock, policies }));
+      const definitions = [this.#history.policies[policy]!, this.#history.other];
+      const policies = Object.fromEntries(
+        definitions.map((definition) => [definition.name, optionsOf(definition)]),
+      );
+      const handle = wrapStore(bareStore(inSlots ? splitByKey(store) : store));
+      limiters.set(name, createLimiter({ store: handle, clock: this.#clock, policies }));
     }
     return limiters.get(name)!;
   }
@@ -184,6 +189,7 @@ export function listCommand(side: Side, step: Step, index: number): Command {
   if (act === "hold") return holdCommand(parts, step, id);
   if (act === "wait") return waitCommand(holdCommand(parts, step, id), step, index);
 
+  // What is left are "prolong" and "end".
   if (index % 3 === 0) parts.reverse();
   if (act === "prolong") return { kind: "extend", parts, id };
 

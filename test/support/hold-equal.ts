@@ -1,4 +1,6 @@
-// Runs random histories through the memory store and a real Redis or a database, and compares every result.
+// Runs random histories (see histories.ts) through the memory store and a real Redis or a database, and compares every
+// result. A history runs in memory first, which records its ticks: the operations of each instant and their results.
+// The ticks are then replayed on the other store, on the same manual clock.
 
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
@@ -17,6 +19,10 @@ import { listCommand, Side } from "./history-side.ts";
 import { openManualRedis, setRedisClock } from "./manual-redis.ts";
 import type { RedisServer } from "./redis-server.ts";
 import type { StoreProtocol } from "./stores.ts";
+
+/** The start of each history, in the middle of all windows. */
+export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;
+const RESERVATION_US = 10_000_000;
 
 /** An operation that runs on both sides. */
 export type Ask = (side: Side) => Promise<unknown>;
@@ -102,11 +108,14 @@ async function runInMemory(history: History, clock: ManualClock): Promise<Tick[]
 async function compareHistory(store: ComparedStore, history: History, clock: ManualClock) {
   const ticks = await runInMemory(history, clock);
 
-  /** Returns whether the leftovers were equal too. They must be if no key expires. */
+  /**
+   * Memory has deleted no key, so its results may show leftovers that the other store has lost with an expired key.
+   * With `expires`, such a difference only makes this return false. A replay without expiry must then be fully equal.
+   */
   async function replay({ expires }: { expires: boolean }): Promise<boolean> {
     clock.setUs(START_US);
     const other = new Side(history, clock, store.open);
-    const shown = expires ? withoutLeftovers : (results: unknown) => results;
+    const comparable = expires ? withoutLeftovers : (results: unknown) => results;
     let isEqual = true;
     await store.clear();
 
@@ -121,7 +130,7 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
       ]);
       if (isDeepStrictEqual(actual, expected)) continue;
       isEqual = false;
-      assert.deepEqual(shown(actual), shown(expected), `${label}, at ${us} us`);
+      assert.deepEqual(comparable(actual), comparable(expected), `${label}, at ${us} us`);
     }
 
     await other.close();
@@ -140,8 +149,6 @@ function withoutLeftovers(results: unknown): unknown {
     JSON.stringify(results, (name, value) => (isLeftover(name) ? undefined : value)),
   );
 }
-
-export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;
 
 /** Loads all scripts into Redis. Calls could otherwise overtake one whose script is missing. */
 async function loadScripts(server: RedisServer, clock: ManualClock): Promise<void> {
@@ -213,20 +220,17 @@ export function asksOf(step: Step, index: number): Ask[] {
 /** Returns the operation of a step. Its `id` and `cost` also choose among the variants of an act. */
 function askOf(step: Step, index: number): Ask {
   const { key, cost, id } = step;
-  const run = (workOf: (part: Part) => Command): Ask => {
-    return async ({ store, policies }) => {
-      return store.run(workOf({ policy: policies[step.policy]!, key, cost }));
-    };
+  const partOf = ({ policies }: Side): Part => ({ policy: policies[step.policy]!, key, cost });
+  const run = (commandOf: (part: Part) => Command): Ask => {
+    return async (side) => side.store.run(commandOf(partOf(side)));
   };
 
   switch (step.act) {
     case "check":
       if (id === 3) return run((part) => ({ kind: "take", parts: [part], chargeDenied: true }));
-      return async ({ store, policies }) =>
-        store.check({ policy: policies[step.policy]!, key, cost });
+      return async (side) => side.store.check(partOf(side));
     case "peek":
-      return async ({ store, policies }) =>
-        store.peek({ policy: policies[step.policy]!, key, cost });
+      return async (side) => side.store.peek(partOf(side));
     case "reset":
       return run((part) => {
         const only = id < 2 ? undefined : cost % part.policy.limits.length;
@@ -265,8 +269,8 @@ function askOf(step: Step, index: number): Ask {
       return run((part) => ({
         kind: "take",
         parts: [part],
-        record: { id: `r${id}`, ttlUs: 10_000_000, holds: true },
-        receiptUs: 10_000_000,
+        record: { id: `r${id}`, ttlUs: RESERVATION_US, holds: true },
+        receiptUs: RESERVATION_US,
       }));
     case "settle":
       return run((part) => ({ kind: "settle", parts: [usedUp(part)], id: `r${id}` }));

@@ -1,12 +1,13 @@
-// Checks from outside that permits never exceed their limit. A permit counts from its grant until it is released or its
-// ttl may have ended.
+// Checks from outside that the permits of a concurrency limit never exceed it. A permit counts from its grant until its
+// release is sent, or its ttl may have ended. The store starts the ttl at some time after the request, so the time of
+// the request gives a safe bound. All times are those of performance.now().
 
 import assert from "node:assert/strict";
 
 /** Tolerance for adjustments of the system clock, in milliseconds. */
 const CLOCK_TOLERANCE_MS = 10;
 
-/** One held permit. */
+/** One held permit. In its methods, `held` is the store's answer: whether it still had the permit. */
 export interface Hold {
   /** Records the result of an extension that was requested at `askedMs`. Throws if the permit was lost too early. */
   extended(held: boolean, askedMs: number): void;
@@ -20,7 +21,7 @@ export interface Hold {
 export class Holds {
   readonly #limit: number;
   readonly #ttlMs: number;
-  readonly #holds = new Set<{ readonly cost: number; until: number }>();
+  readonly #holds = new Set<{ readonly cost: number; untilMs: number }>();
 
   constructor(limit: number, ttlMs: number) {
     this.#limit = limit;
@@ -29,18 +30,18 @@ export class Holds {
 
   /** Records a permit that was requested at `askedMs`. Throws if the limit is exceeded. */
   begin(cost: number, askedMs: number): Hold {
-    const hold = { cost, until: this.#endOf(askedMs) };
+    const hold = { cost, untilMs: this.#earliestExpiryMs(askedMs) };
     this.#holds.add(hold);
     this.#assertWithinLimit();
 
     const assertNotLostEarly = (held: boolean) => {
-      const earlyMs = Math.ceil(hold.until - performance.now());
+      const earlyMs = Math.ceil(hold.untilMs - performance.now());
       assert.ok(held || earlyMs <= 0, `a permit was lost ${earlyMs} ms before its ttl ended`);
     };
     return {
       extended: (held, askedAgainMs) => {
         assertNotLostEarly(held);
-        if (held) hold.until = this.#endOf(askedAgainMs);
+        if (held) hold.untilMs = this.#earliestExpiryMs(askedAgainMs);
         this.#assertWithinLimit();
       },
       ending: () => this.#holds.delete(hold),
@@ -48,14 +49,14 @@ export class Holds {
     };
   }
 
-  #endOf(askedMs: number): number {
+  #earliestExpiryMs(askedMs: number): number {
     return askedMs + this.#ttlMs - CLOCK_TOLERANCE_MS;
   }
 
   #assertWithinLimit(): void {
     const now = performance.now();
     let units = 0;
-    for (const { cost, until } of this.#holds) if (until > now) units += cost;
+    for (const { cost, untilMs } of this.#holds) if (untilMs > now) units += cost;
     assert.ok(units <= this.#limit, `${units} of ${this.#limit} units are held at once`);
   }
 }

@@ -1,5 +1,6 @@
-// Keeps account of units that many callers take and give back at once, from the decisions alone. For each account it
-// tracks the least and the most units that can be in use. Every decision, and in the end Redis, must agree with it.
+// Keeps account of units that many callers take and give back at once, from the decisions alone. While a call is in
+// flight, nobody knows whether the store has run it, so each account has two bounds on its units in use. A take raises
+// `high` when it is sent, and `low` once it is allowed. Every decision, and in the end Redis, must fit these bounds.
 
 import assert from "node:assert/strict";
 
@@ -37,7 +38,7 @@ interface OpenAccount extends Account {
   readonly flights: Set<Flight>;
 }
 
-/** The least and most units of an account while a request is in flight, including its cost. */
+/** A request in flight, with the lowest `low` and the highest `high` of its account meanwhile. `max` has its cost. */
 interface Flight {
   readonly account: OpenAccount;
   readonly cost: number;
@@ -61,35 +62,35 @@ export class Ledger {
   take(entries: readonly Entry[]): Taking {
     const flights = entries.map((entry): Flight => {
       const account = this.#accountOf(entry);
-      change(account, { high: entry.cost });
+      moveBounds(account, { high: entry.cost });
       const { low: min, high: max } = account;
       const flight = { account, cost: entry.cost, min, max };
       account.flights.add(flight);
       return flight;
     });
-    const end = () => {
+    const endFlights = () => {
       for (const flight of flights) flight.account.flights.delete(flight);
     };
 
     return {
       allowed(decision) {
-        end();
+        endFlights();
         for (const { account, cost, min } of flights) {
           const { policy, key, limit } = account;
           const request = `${cost} of ${policy}:${key}, where at least ${min} of ${limit} were in use`;
           if (cost > 0 && min + cost > limit) fail(`allowed ${request}`, decision);
-          change(account, { low: cost });
+          moveBounds(account, { low: cost });
         }
       },
       denied(decision) {
-        end();
+        endFlights();
         const mayHaveBeenFull = flights.some(
           ({ account, cost, max }) => cost > 0 && max > account.limit,
         );
         if (!mayHaveBeenFull) fail(`denied ${flights.map(describeFlight).join(", ")}`, decision);
-        for (const { account, cost } of flights) change(account, { high: -cost });
+        for (const { account, cost } of flights) moveBounds(account, { high: -cost });
       },
-      unanswered: end,
+      unanswered: endFlights,
     };
   }
 
@@ -111,8 +112,8 @@ export class Ledger {
   /** Records that units are about to be given back. Call the returned function when that is done. */
   give(entry: Entry): () => void {
     const account = this.#accountOf(entry);
-    change(account, { low: -entry.cost });
-    return () => change(account, { high: -entry.cost });
+    moveBounds(account, { low: -entry.cost });
+    return () => moveBounds(account, { high: -entry.cost });
   }
 
   /** Records that a reservation is about to be settled. Call the returned function when that is done. */
@@ -122,8 +123,8 @@ export class Ledger {
     const more = Math.max(actual - entry.cost, 0);
 
     // Until the settlement is answered, either the reserved or the actual cost may count.
-    change(account, { low: less, high: more });
-    return () => change(account, { low: more, high: less });
+    moveBounds(account, { low: less, high: more });
+    return () => moveBounds(account, { low: more, high: less });
   }
 
   #accountOf({ policy, key }: Pick<Entry, "policy" | "key">): OpenAccount {
@@ -146,7 +147,7 @@ function fail(problem: string, decision: object): never {
 }
 
 /** Adds to the bounds of an account, and widens those of its requests in flight. */
-function change(
+function moveBounds(
   account: OpenAccount,
   { low = 0, high = 0 }: { low?: number; high?: number },
 ): void {

@@ -1,4 +1,6 @@
-// A Redis store on a manual clock, beside a memory store on the same clock, for tests that compare the two.
+// Puts a Redis store on a manual clock, for tests that compare it with the memory store. The clock of Redis cannot be
+// set, so the text of the Lua script is patched: it reads the time from a key, and notes the expiries of its keys in a
+// sorted set. Setting the clock then deletes the keys that are due.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -14,6 +16,7 @@ const EXPIRIES_KEY = "test:expiries";
 /** The script adds a second to each expiry. No answer may depend on it, so tests leave only enough for rounding. */
 const SLACK_MS = 998;
 
+/** Takes the time in µs, and the latest expiry to delete in ms. A key that has no expiry any more stays. */
 const SET_CLOCK = `redis.call('SET', '${CLOCK_KEY}', ARGV[1])
 for _, key in ipairs(redis.call('ZRANGEBYSCORE', '${EXPIRIES_KEY}', '-inf', ARGV[2])) do
   redis.call('ZREM', '${EXPIRIES_KEY}', key)
@@ -52,11 +55,14 @@ const expireAt = (key: string, ms: string) =>
 
 /** The edits that make a script read the time from CLOCK_KEY, and record its expiries in EXPIRIES_KEY. */
 const CLOCK_EDITS = [
+  // The reply of TIME, in microseconds.
   {
     pattern: /time\[1\] \* 1000000 \+ time\[2\]/g,
     replacement: `tonumber(redis.call('GET', '${CLOCK_KEY}'))`,
   },
+  // An expiry at an instant.
   { pattern: /call\('PEXPIREAT', key, (\w+)\)/g, replacement: expireAt("key", "$1") },
+  // A SET with a ttl. The groups are the call without its ttl, the key, and the ttl.
   {
     pattern: /(call\('SET', ([^,]+), .*), 'PX', (.*)\)/g,
     replacement: `$1) ${expireAt("$2", "now / 1000 + $3")}`,
@@ -83,6 +89,7 @@ export async function sendTimeAlong(
   clock: { now(): number },
 ): Promise<void> {
   const readsTime = /local time = (redis\.)?p?call\('TIME'\)/;
+  // Right after the script has read TIME, its seconds become 0, and its microseconds the last argument.
   const withTime = (script: string) =>
     script.replace(readsTime, "$& time[1], time[2] = 0, table.remove(ARGV)");
   assert.match(SCRIPT.text, readsTime);
@@ -91,9 +98,10 @@ export async function sendTimeAlong(
   const send = client.sendCommand.bind(client);
   client.sendCommand = (command, stream) => {
     // The first argument of EVALSHA is the hash of a script, and that of EVAL is its text.
-    const first = String(command.args[0]);
-    const replaced = first === SCRIPT.sha ? sha : withTime(first);
-    if (replaced !== first) command.args = [replaced, ...command.args.slice(1), `${clock.now()}`];
+    const hashOrText = String(command.args[0]);
+    const replaced = hashOrText === SCRIPT.sha ? sha : withTime(hashOrText);
+    if (replaced !== hashOrText)
+      command.args = [replaced, ...command.args.slice(1), `${clock.now()}`];
     return send(command, stream);
   };
 }

@@ -1,5 +1,6 @@
-// Policies and timers for tests of the store's decisions. A busy machine may respond late, and the failure policy would
-// then decide in place of the store.
+// Keeps timeouts out of tests that are about a store's decisions. A busy machine may respond late, and the failure
+// policy would then decide in place of the store. patient() gives policies the longest timeout, 1 s. No option allows
+// more, so extendTimeouts() patches the places in the library that measure that second.
 
 import type { PolicyOptions } from "tidegate";
 import { STEPS, type Timer } from "../../packages/tidegate/src/ports/timer.ts";
@@ -21,33 +22,44 @@ const FACTOR = 30;
  * process. `beforeAll(extendTimeouts)` does both.
  */
 export function extendTimeouts(): () => void {
+  const restorers = [extendTimers(), extendScriptRetries(), extendRowWaits(), extendLockHolding()];
+  return () => {
+    for (const restore of restorers) restore();
+  };
+}
+
+const extend = (ms: number) => (DELAYS_MS.includes(ms) ? FACTOR * ms : ms);
+
+function extendTimers() {
   const { after } = systemTimer;
-  const extend = (ms: number) => (DELAYS_MS.includes(ms) ? FACTOR * ms : ms);
   const patientTimer: Timer = { after: (delayMs, ...rest) => after(extend(delayMs), ...rest) };
   Object.assign(systemTimer, patientTimer);
+  return () => Object.assign(systemTimer, { after });
+}
 
-  // The time to repeat a call, as after NOSCRIPT, is read from the clock.
+/** The time to repeat a call, as after NOSCRIPT, is read from the clock, and not from a timer. */
+function extendScriptRetries() {
   const { throwIfTimedOut } = ScriptCalls.prototype;
   ScriptCalls.prototype.throwIfTimedOut = function (call) {
     throwIfTimedOut.call(this, { ...call, timeoutMs: extend(call.timeoutMs) });
   };
+  return () => Object.assign(ScriptCalls.prototype, { throwIfTimedOut });
+}
 
-  // So is the time for which a call may wait for a locked row.
+/** Extends the time for which an SQL call may wait for a locked row. */
+function extendRowWaits() {
   const { patienceMs } = SqlStore.prototype;
   SqlStore.prototype.patienceMs = (call) => extend(patienceMs(call));
+  return () => Object.assign(SqlStore.prototype, { patienceMs });
+}
 
-  // And the time after which the holder of a row counts as stuck.
+/** Slows the clock by which the holder of a row counts as stuck. */
+function extendLockHolding() {
   const { findStuck } = LockHolders.prototype;
   LockHolders.prototype.findStuck = function (holders, from, to) {
     return findStuck.call(this, holders, from / FACTOR, to / FACTOR);
   };
-
-  return () => {
-    Object.assign(LockHolders.prototype, { findStuck });
-    Object.assign(SqlStore.prototype, { patienceMs });
-    Object.assign(systemTimer, { after });
-    Object.assign(ScriptCalls.prototype, { throwIfTimedOut });
-  };
+  return () => Object.assign(LockHolders.prototype, { findStuck });
 }
 
 /** Extends the timeouts during `work`. For a call that must succeed, in a test whose other calls time out. */

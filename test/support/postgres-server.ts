@@ -27,9 +27,10 @@ export interface PostgresServer {
 }
 
 const NOBODY = 65_534;
-/** None of the programs runs as root. */
+/** PostgreSQL refuses to run as root, so root starts all programs as the user "nobody". */
 const USER = process.getuid!() === 0 ? { uid: NOBODY, gid: NOBODY, cwd: tmpdir() } : {};
 
+/** Creates a folder in which that user may write too. */
 function createFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "tidegate-postgres-"));
   chmodSync(folder, 0o777);
@@ -60,13 +61,14 @@ export async function startStandby(
 async function serveData(folder: string, settings: readonly string[]): Promise<PostgresServer> {
   const port = await freePort();
   const data = ["-D", join(folder, "data")];
-  const all = [
+  const allSettings = [
     `port=${port}`,
     "listen_addresses=127.0.0.1",
     "unix_socket_directories=",
     ...settings,
   ];
-  return serve("postgres", [...data, ...all.flatMap((one) => ["-c", one])], { folder, port });
+  const flags = allSettings.flatMap((setting) => ["-c", setting]);
+  return serve("postgres", [...data, ...flags], { folder, port });
 }
 
 /** Starts a PgBouncer that passes each transaction to any of three connections. */
@@ -126,11 +128,29 @@ export async function startPgpool(
   return serve("pgpool", ["--dont-detach", "--config-file", file], { folder, port });
 }
 
+/** Each process of PostgreSQL has a process group of its own, so each needs its own signal. */
+function signalWithChildren(parent: ChildProcess, name: NodeJS.Signals): void {
+  // A stopped server starts no further process, and keeps its list of children.
+  parent.kill("SIGSTOP");
+  const children = readFileSync(`/proc/${parent.pid}/task/${parent.pid}/children`, "utf8");
+
+  for (const pid of children.match(/\d+/g) ?? []) {
+    try {
+      process.kill(Number(pid), name);
+    } catch (error) {
+      // The backend of a closed connection may have ended since.
+      if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
+    }
+  }
+  parent.kill(name);
+}
+
 /** Runs a program that speaks PostgreSQL's protocol, and waits until it answers a query. */
 async function serve(program: string, args: string[], place: { folder: string; port: number }) {
   const url = `postgres://postgres@127.0.0.1:${place.port}/postgres`;
   let child: ChildProcess;
-  const end = () => {
+  // SIGQUIT is PostgreSQL's immediate shutdown. A server that a test has frozen must resume to act on it.
+  const quit = () => {
     server.signal("SIGCONT");
     child.kill("SIGQUIT");
   };
@@ -151,36 +171,22 @@ async function serve(program: string, args: string[], place: { folder: string; p
       return [results].flat().at(-1)!.rows;
     },
     signal(name) {
-      if (!isRunning()) return;
-
-      // A stopped server starts no further process, and keeps its list of children.
-      child.kill("SIGSTOP");
-      // Each process of PostgreSQL has a process group of its own.
-      const children = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
-      for (const pid of children.match(/\d+/g) ?? []) {
-        try {
-          process.kill(Number(pid), name);
-        } catch (error) {
-          // The backend of a closed connection may have ended since.
-          if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
-        }
-      }
-      child.kill(name);
+      if (isRunning()) signalWithChildren(child, name);
     },
     async kill() {
-      process.off("exit", end);
+      process.off("exit", quit);
       server.signal("SIGKILL");
       await once(child, "exit");
     },
     async crash() {
-      process.off("exit", end);
+      process.off("exit", quit);
       if (!isRunning()) return;
-      end();
+      quit();
       await once(child, "exit");
     },
     async start() {
       await launch();
-      process.on("exit", end);
+      process.on("exit", quit);
       await eventually(async () => {
         // PostgreSQL exits if a killed process has not yet released the shared memory.
         if (!isRunning()) await launch();

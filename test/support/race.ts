@@ -1,4 +1,6 @@
-// Runs a race: many concurrent calls of a fleet, chosen by a seed. Some workers are killed in the middle.
+// Runs a race: the worker processes of a fleet make many concurrent calls to one store, chosen by a seed. Each worker
+// has several lanes, which are loops with one action in flight. At even intervals a worker is killed in the middle of
+// its calls, so that nobody knows whether the store has run them.
 
 import assert from "node:assert/strict";
 import { FLEET_SIZE, type Fleet, insist, Unanswered } from "./fleet.ts";
@@ -14,9 +16,9 @@ export interface Round {
   readonly kills: number;
 }
 
-/** Workers killed in a round, and how much later each is killed after its calls were sent. */
 const KILLS = 3;
-const LATER_US = 300;
+/** Kills come 0, 1 or 2 such steps after a worker's calls were sent, to hit them at different stages. */
+const KILL_DELAY_STEP_US = 300;
 
 /** Attempts to kill a worker with calls in flight, before a round fails. */
 const MAX_ATTEMPTS = 100;
@@ -63,7 +65,8 @@ export async function race(
   { seed, calls, kills }: Round,
   act: (random: SeededRandom, position: number) => Promise<void>,
 ): Promise<void> {
-  const before = fleet.asked;
+  const askedBefore = fleet.asked;
+  const callsMade = () => fleet.asked - askedBefore;
   const firstKilled = createSeededRandom(seed).below(FLEET_SIZE);
   let attempts = 0;
   // The kills that left calls unanswered.
@@ -73,12 +76,13 @@ export async function race(
 
   const killIfDue = async (position: number) => {
     // Kill one after the other, so that their replacements live for a while.
-    const isDue = hits < kills && fleet.asked - before >= ((hits + 1) * calls) / (kills + 1);
+    const dueAtCalls = ((hits + 1) * calls) / (kills + 1);
+    const isDue = hits < kills && callsMade() >= dueAtCalls;
     const isItsTurn = position === (firstKilled + attempts) % FLEET_SIZE;
     if (!isDue || isKilling || !isItsTurn) return;
 
     isKilling = true;
-    const unanswered = await fleet.kill(position, (attempts % KILLS) * LATER_US);
+    const unanswered = await fleet.kill(position, (attempts % KILLS) * KILL_DELAY_STEP_US);
     if (unanswered > 0) hits += 1;
     attempts += 1;
     if (attempts === MAX_ATTEMPTS) failed = true;
@@ -86,7 +90,7 @@ export async function race(
   };
 
   const lane = async (position: number, random: SeededRandom) => {
-    while ((fleet.asked - before < calls || hits < kills) && !failed) {
+    while ((callsMade() < calls || hits < kills) && !failed) {
       try {
         const done = act(random, position);
         void killIfDue(position);
@@ -107,7 +111,7 @@ export async function race(
   const ended = await Promise.allSettled(lanes);
   await fleet.ready();
 
-  for (const one of ended) if (one.status === "rejected") throw one.reason;
+  for (const result of ended) if (result.status === "rejected") throw result.reason;
   assert.equal(hits, kills, "the killed processes had calls in flight");
 }
 

@@ -8,7 +8,7 @@ import { Redis } from "ioredis";
 import { eventually } from "./eventually.ts";
 import { freePort } from "./free-port.ts";
 
-/** A test that an editor starts also finds the server that `npm test` has fetched. */
+/** The server that `npm test` has fetched. Tests use it also if they are started in another way. */
 const FETCHED = join(import.meta.dirname, "../../node_modules/.cache/debian/bin/redis-server");
 const DEFAULT_SERVER = existsSync(FETCHED) ? FETCHED : "redis-server";
 
@@ -56,24 +56,24 @@ export async function startRedis(options: StartOptions = {}): Promise<RedisServe
 /** There is no redis-server to start, so a retry is useless. */
 class NoProgram extends Error {}
 
-async function startOn(port: number, options: StartOptions): Promise<RedisServer> {
+function commandLineOf(port: number, directory: string, options: StartOptions): string[] {
   const { args = [], first = [], under = [] } = options;
-  const directory = mkdtempSync(join(tmpdir(), "tidegate-redis-"));
-  const [command, ...rest] = [...under, process.env.TIDEGATE_REDIS_SERVER ?? DEFAULT_SERVER];
+  const server = process.env.TIDEGATE_REDIS_SERVER ?? DEFAULT_SERVER;
   const address = ["--port", String(port), "--bind", "127.0.0.1"];
   const storage = ["--save", "", "--dir", directory];
-  const child = spawn(command, [...rest, ...first, ...address, ...storage, ...args], {
+  return [...under, server, ...first, ...address, ...storage, ...args];
+}
+
+async function startOn(port: number, options: StartOptions): Promise<RedisServer> {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-redis-"));
+  const [command, ...args] = commandLineOf(port, directory, options);
+  const child = spawn(command!, args, {
     stdio: ["ignore", "pipe", "pipe"],
   });
   running.add(child);
 
   let output = "";
-  child.stdout.on("data", (data) => {
-    output += data;
-  });
-  child.stderr.on("data", (data) => {
-    output += data;
-  });
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += data));
   const exited = new Promise<void>((resolve) => {
     child.once("exit", () => resolve());
     child.once("error", () => resolve());
@@ -169,10 +169,11 @@ async function joinNodes(nodes: readonly RedisServer[]): Promise<void> {
   await eventually(async () => {
     for (const node of nodes) {
       const info = String(await node.client.call("CLUSTER", "INFO"));
-      const known = info.includes(`cluster_known_nodes:${nodes.length}`);
+      const knowsAllNodes = info.includes(`cluster_known_nodes:${nodes.length}`);
       // If a Cluster requires no full coverage, a node reports "ok" before it has learned the slots of the others.
       const hasAllSlots = info.includes(`cluster_slots_assigned:${SLOTS}`);
-      if (!info.includes("cluster_state:ok") || !known || !hasAllSlots) throw new Error(info);
+      if (!info.includes("cluster_state:ok") || !knowsAllNodes || !hasAllSlots)
+        throw new Error(info);
     }
   });
 }

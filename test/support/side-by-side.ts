@@ -1,4 +1,5 @@
-// Runs the advice of a page in docs/coming-from beside the tool that the reader comes from, on the same fake time.
+// Helpers for the tests of docs/coming-from. Each page there has tables that translate another rate limiter into
+// Tidegate. A test runs one row with both tools, on the same fake time, and compares their answers.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -22,14 +23,14 @@ export const ADA = { policy: "api", key: "ada" };
  */
 export function rowsOf(page: string, notRun: readonly string[] = []) {
   const text = readFileSync(join(ROOT, page), "utf8");
-  // A row that is followed by a line of dashes is the head of its table.
-  const cells = [...text.matchAll(/^\| (.+?) \|.*\n(?!\|-)/gm)].map(([, cell]) => cell!);
+  // A row is known by its first cell. One that is followed by a line of dashes is the head of its table.
+  const rowsOfPage = [...text.matchAll(/^\| (.+?) \|.*\n(?!\|-)/gm)].map(([, cell]) => cell!);
   const tested = [...notRun];
 
   test(`each row of ${page} has a test`, async () => {
     // Runs when the file has added all its tests.
     await Promise.resolve();
-    assert.deepEqual(tested.toSorted(), cells.toSorted());
+    assert.deepEqual(tested.toSorted(), rowsOfPage.toSorted());
   });
 
   return (firstCells: string | string[], run: (t: TestContext) => Promise<void>) => {
@@ -63,6 +64,7 @@ export function fakeTime(): (ms: number) => Promise<void> {
     now: START_MS,
   });
   return async (ms) => {
+    // Promises settle before each millisecond, and once more after the last.
     for (let passed = 0; passed <= ms; passed += 1) {
       await new Promise((resolve) => setImmediate(resolve));
       if (passed < ms) vi.advanceTimersByTime(1);

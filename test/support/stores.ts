@@ -1,4 +1,6 @@
-// Stores that a test can both call by itself and pass to a limiter.
+// Stores that a test can both call by itself and pass to a limiter. A stand-in is a test's own small store, which
+// implements only the calls of StoreProtocol. The functions here add the other members that a limiter expects of a
+// shared store, such as Redis, or of a local one, such as memory.
 
 import type { Store } from "tidegate";
 import { type AnyStore, type RemoteStore, shareStore } from "tidegate/internal";
@@ -33,6 +35,7 @@ export function asShared<T extends StandIn>(store: T): T & SharedTestStore {
 
   const remote = store as T & RemoteStore;
   const shared = shareStore(remote);
+  // A limiter that only watches does not announce itself as a node.
   const open: SharedStore["open"] = (context) =>
     shared.open(countsNodes ? context : { ...context, onlyWatches: true });
   return Object.assign(remote, shared, { open });

@@ -1,4 +1,5 @@
-// Runs the commands of a page in Bash, in a temporary folder. Free ports replace the usual ones.
+// Runs the commands of a documentation page in Bash, in a temporary folder. Pages name fixed ports, but tests run in
+// parallel. So each such port is replaced by a free one, alike in all commands and files of a terminal.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -13,7 +14,7 @@ import { userEnvironment } from "./packed.ts";
 import { KILL_GROUP_WITH_TEST } from "./process-group.ts";
 import { temporaryFolder } from "./temporary-folder.ts";
 
-/** The number in `--rate 3000` is no port. */
+/** The ports that pages use. A number after an option, as in `--rate 3000`, is no port. */
 const PORT = /(?<!--\w+ )\b(3000|6379|80[89][0-4]|810[0-3])\b/g;
 const SETUP = `set -eo pipefail
 export PORT=3000 TIDEGATE_HTTP_PORT=8080 TIDEGATE_GRPC_PORT=8081 TIDEGATE_ADMIN_PORT=8082
@@ -62,8 +63,10 @@ export class Terminal {
 
   /** Starts a server, and waits until its port is open. Returns a function that returns its output. */
   async start(code: string, port = "8080"): Promise<() => string> {
+    // `wait` keeps the shell alive if the code puts its server in the background.
     const { child, output } = await this.#spawn(`${code}\nwait`);
     await eventually(async () => {
+      // If the server has ended, stop waiting. The assertion below reports it.
       if (child.exitCode !== null) return;
       const socket = connect(this.ports[port] ?? Number(port), "localhost");
       await once(socket, "connect").catch(() => assert.fail(`${code}\n${output.all}`));

@@ -12,7 +12,7 @@ import { freePort } from "./free-port.ts";
 export const SOURCE_COMMAND = fileURLToPath(
   new URL("../../packages/server/bin/tidegate.js", import.meta.url),
 );
-/** The command that tests start. Runs that build the packages name its bundle. */
+/** The command that tests start. A test run that has built the packages sets the variable to the bundled command. */
 export const TIDEGATE_COMMAND = process.env.TIDEGATE_TEST_COMMAND ?? SOURCE_COMMAND;
 
 /** A running service process that is ready. */
@@ -33,6 +33,8 @@ export interface TidegateProcess {
   drain(): Promise<void>;
 }
 
+const DEFAULT_POLL_MS = 20;
+
 const running = new Set<ChildProcess>();
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
@@ -45,7 +47,7 @@ process.on("exit", () => {
  */
 export async function startTidegate(
   yaml: string,
-  pollMs = 20,
+  pollMs = DEFAULT_POLL_MS,
   command = TIDEGATE_COMMAND,
   nodeOptions: readonly string[] = [],
 ): Promise<TidegateProcess> {
@@ -69,7 +71,7 @@ export function restartTidegate(
   httpPort: number,
   command: readonly string[] = [TIDEGATE_COMMAND],
 ): Promise<TidegateProcess> {
-  return startOnce(yaml, 20, [...command, "serve"], httpPort);
+  return startOnce(yaml, DEFAULT_POLL_MS, [...command, "serve"], httpPort);
 }
 
 /** Starts `tidegate dashboard`, which opens only the admin port. */
@@ -77,7 +79,7 @@ export function startDashboard(
   yaml: string,
   nodeOptions: readonly string[],
 ): Promise<TidegateProcess> {
-  return startOnce(yaml, 20, [...nodeOptions, TIDEGATE_COMMAND, "dashboard"]);
+  return startOnce(yaml, DEFAULT_POLL_MS, [...nodeOptions, TIDEGATE_COMMAND, "dashboard"]);
 }
 
 async function startOnce(
@@ -125,12 +127,12 @@ async function startOnce(
 
   const probedPort = command.at(-1) === "dashboard" ? adminPort : httpPort;
   /** Throws while the service starts. Returns false if it has ended. */
-  const whenReady = async () => {
+  const probe = async () => {
     const ready = await isReady(probedPort);
     if (!ready && running.has(child)) throw new Error(`tidegate is not ready: ${log}`);
     return ready;
   };
-  const ready = await eventually(whenReady, undefined, pollMs).catch(async (error: unknown) => {
+  const ready = await eventually(probe, undefined, pollMs).catch(async (error: unknown) => {
     await stop();
     throw error;
   });

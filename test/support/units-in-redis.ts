@@ -105,12 +105,15 @@ function limitsIn(value: Buffer): StoredLimit[] {
 }
 
 function unitsOf({ rule: [kind, period, units], numbers }: StoredLimit, nowUs: number): number {
-  if (kind === "fw" || kind === "sw") return numbers[1]!;
-  if (kind === "sl" || kind === "cc") return numbers[0]!;
+  const isWindow = kind === "fw" || kind === "sw";
+  if (isWindow) return numbers[1]!;
+  const hasEntries = kind === "sl" || kind === "cc";
+  if (hasEntries) return numbers[0]!;
 
   // A bucket stores the instant at which it is full again.
   const fullAtUs = numbers[0]!;
   const unitUs = Number(period) / Number(units);
   assert.ok(unitUs > 10 * RACE_US, "a race is over before a unit returns");
+  // A remainder shorter than a race does not count as a further unit.
   return Math.max(Math.ceil((fullAtUs - nowUs - RACE_US) / unitUs), 0);
 }

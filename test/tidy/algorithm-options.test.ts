@@ -1,5 +1,6 @@
 // Four places interpret limits without the library's arithmetic, so no type tells them about a new option of an
-// algorithm. This test names each of them, until the option is entered in the tables below.
+// algorithm. When you add one, these tests fail for each place. Decide whether its code must handle the option, and
+// enter it in that place's `handles` or `ignores`, or in COMPILED_OPTIONS. Options are written "algorithm.option".
 
 import assert from "node:assert/strict";
 import { ALGORITHMS } from "tidegate/internal/options";
@@ -108,10 +109,8 @@ describe.each(PLACES)("$name", ({ path, content, handles, ignores }) => {
     for (const option of handles) {
       const [, field] = option.split(".");
       // Go capitalises its fields.
-      assert.ok(
-        new RegExp(`\\b${field}\\b`, "i").test(code),
-        `${files.join(" and ")} lacks ${option}`,
-      );
+      const isMentioned = new RegExp(`\\b${field}\\b`, "i").test(code);
+      assert.ok(isMentioned, `${files.join(" and ")} lacks ${option}`);
     }
   });
 });

@@ -1,4 +1,5 @@
-// Rules for Markdown: links, anchors, and quoted commands and files exist.
+// Rules for Markdown: the files and headings that a page links to must exist, and so must the npm scripts and the
+// files that it quotes. Each rule returns its problems as sentences. repository.test.ts applies them.
 
 import { posix } from "node:path";
 
@@ -10,7 +11,15 @@ export interface Referable {
   readonly scripts: readonly string[];
 }
 
+/** A code block, with the lines that open and close it. */
 const FENCE = /^(```|~~~)[^\n]*\n[\s\S]*?^\1[^\n]*$/gm;
+const INLINE_CODE = /`[^`\n]*`/g;
+/** Captures the target of `[text](target)`, which may be in angle brackets, or have a title. */
+const INLINE_LINK = /\]\(\s*<?([^)\s>]+)>?(?:\s+"[^"]*")?\s*\)/g;
+/** Captures the target of `[label]: target`. */
+const LINK_DEFINITION = /^\[[^\]]+\]:\s*(\S+)/gm;
+const HEADING = /^#{1,6}\s+(.+?)\s*#*$/gm;
+
 const NPM_RUN = /\bnpm run ([\w:-]+)/g;
 const NPM_SHORTHAND = /\bnpm (start|test)\b/g;
 const NODE_FILE = /\bnode (?:--\S+ )*((?:scripts|packages|examples|bench)\/[\w./-]+)/g;
@@ -18,10 +27,8 @@ const REPOSITORY_PATH = /^(packages|docs|scripts|test|bench|examples|\.ci)\/[\w.
 
 /** Returns relative links whose file or heading is missing. */
 export function linkProblems(path: string, text: string, { exists, read }: Referable): string[] {
-  const prose = text.replace(FENCE, "").replace(/`[^`\n]*`/g, "");
-  const inlineLinks = [...prose.matchAll(/\]\(\s*<?([^)\s>]+)>?(?:\s+"[^"]*")?\s*\)/g)];
-  const definitions = [...prose.matchAll(/^\[[^\]]+\]:\s*(\S+)/gm)];
-  const targets = [...inlineLinks, ...definitions].map((match) => match[1]!);
+  const prose = text.replace(FENCE, "").replace(INLINE_CODE, "");
+  const targets = [...findAll(prose, INLINE_LINK), ...findAll(prose, LINK_DEFINITION)];
 
   return targets.flatMap((target) => {
     const hasScheme = /^[a-z][a-z+.-]*:/.test(target);
@@ -42,19 +49,24 @@ export function linkProblems(path: string, text: string, { exists, read }: Refer
 
 /** Returns the anchors that GitHub generates for a document's headings. */
 export function anchorsOf(text: string): string[] {
-  const seen = new Map<string, number>();
-  return [...text.replace(FENCE, "").matchAll(/^#{1,6}\s+(.+?)\s*#*$/gm)].map((match) => {
-    const plain = match[1]!.replace(/\[([^\]]*)\]\([^)]*\)/g, "$1").replace(/[`*]/g, "");
-    const slug = plain
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}\s_-]/gu, "")
-      .replace(/\s/g, "-");
+  const countBySlug = new Map<string, number>();
+  return findAll(text.replace(FENCE, ""), HEADING).map((heading) => {
+    const slug = slugOf(heading);
 
     // Repeated headings are numbered.
-    const count = seen.get(slug) ?? 0;
-    seen.set(slug, count + 1);
+    const count = countBySlug.get(slug) ?? 0;
+    countBySlug.set(slug, count + 1);
     return count === 0 ? slug : `${slug}-${count}`;
   });
+}
+
+/** Drops the markup and the punctuation of a heading, and joins its words by hyphens, in lower case. */
+function slugOf(heading: string): string {
+  const plain = heading.replace(/\[([^\]]*)\]\([^)]*\)/g, "$1").replace(/[`*]/g, "");
+  return plain
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N}\s_-]/gu, "")
+    .replace(/\s/g, "-");
 }
 
 /** Returns quoted commands and files of this repository that do not exist. */

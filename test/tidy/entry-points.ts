@@ -1,4 +1,6 @@
-// The rule for the `exports` of a package.json.
+// The rule for the `exports` of a package.json. An export of code names its TypeScript file under the condition
+// "@tidegate/source", by which the repository runs without a build. All its other conditions follow from that file's
+// path. Their order matters, because the first one that matches is used.
 
 /** An export is a file, or a file for each condition. */
 type ExportTarget = string | Readonly<Record<string, string>>;
@@ -62,6 +64,7 @@ function buildProblems(manifest: Manifest, subpath: string, target: ExportTarget
   const expected = JSON.stringify({ [SOURCE]: source, ...conditions, default: esm });
   if (JSON.stringify(target) !== expected) return [`${subpath} must be ${expected}`];
 
+  // TypeScript's old module resolution ignores `exports`, and finds the types of a subpath in `typesVersions`.
   if (!hasCommonJs || subpath === ".") return [];
   const entry = subpath.slice("./".length);
   const types = `./dist/cjs/${name}.d.ts`;

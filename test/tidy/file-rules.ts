@@ -41,25 +41,34 @@ function countCodeLines(path: string, text: string): number {
  */
 export function wordProblems(text: string): string[] {
   return findPatterns(text, [
+    // The brackets keep this pattern from matching its own text.
     [/\b(TO[D]O|FIX[M]E|XX[X])\b/, "unfinished work"],
     [/(?<![\w.~:)-])\/(work|home|root|Users)\/[\w.-]+/, "a path of one machine"],
     [/\b(test|it|describe|suite)\.(skip|todo|only)\b/, "a test that does not run"],
   ]);
 }
 
-/** For sources outside the folders of the algorithms, which must not depend on an algorithm's format. */
+/** Reads a number of a state by its fixed position, as in `state.numbers[state.at + 1]`. */
+const READS_POSITION = /numbers\[\w+\.at( \+ \d)?\]/;
+/** The same, after `numbers` and `at` were unpacked from a state earlier in the function. */
+const READS_UNPACKED_POSITION =
+  /\{ numbers, at(, now)? \}(: State| = state).*(\n .*)*?numbers\[at( \+ \d)?\]/;
+const READS_LAYOUT = new RegExp(`${READS_POSITION.source}|${READS_UNPACKED_POSITION.source}`);
+
+/**
+ * Only an algorithm's own folder may know the fields of its limits, the text of its rules, the alignment of its windows
+ * and the layout of its state. This finds such knowledge in any other source.
+ */
 export function algorithmProblems(text: string): string[] {
   return findPatterns(text, [
     [/"(unitsMax|(period|whole|part)Us)" in /, "a test for a field in place of isBucket()"],
     [/\brule\.(startsWith|split|replace|match)\(|\.(exec|test)\((\w+\.)?rule\)/, "a parsed rule"],
     [/% \w+\.windowUs/, "an alignment in place of windowStart()"],
-    [
-      /numbers\[\w+\.at( \+ \d)?\]|\{ numbers, at(, now)? \}(: State| = state).*(\n .*)*?numbers\[at( \+ \d)?\]/,
-      "a state's layout",
-    ],
+    [READS_LAYOUT, "a state's layout"],
   ]);
 }
 
+/** Reports the first match of each pattern, with its line and its description. */
 function findPatterns(text: string, patterns: readonly (readonly [RegExp, string])[]): string[] {
   return patterns.flatMap(([pattern, what]) => {
     const found = pattern.exec(text);

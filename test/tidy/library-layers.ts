@@ -1,4 +1,6 @@
-// The layers of the library, and what each may import.
+// The layers of the library, and what each may import. .dependency-cruiser.mjs turns them into rules for
+// `npm run lint`. Imports point down: if a layer needs anything else, its caller passes it. A file belongs to the first
+// layer that matches, so an exception for some files stands before the layer of their folder.
 
 export interface Layer {
   /** Path prefixes below the library's src. A file belongs to the first layer that matches. */
@@ -9,94 +11,89 @@ export interface Layer {
   readonly packages: readonly string[];
 }
 
+/** A layer as it is written below. Without `packages`, it may import none. */
+type WrittenLayer = Omit<Layer, "packages"> & Partial<Layer>;
+
 /** The layers below the ports. */
 const CORE = ["errors.ts", "platform/", "options/", "algorithms/", "policy/", "decisions/"];
-const DOWN = [...CORE, "ports/"];
+const CORE_AND_PORTS = [...CORE, "ports/"];
 const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/", "calls/waiting/permit-wait.ts"];
+const STORE_HELPERS = ["stores/request-identity.ts", "stores/part-answer.ts"];
+const MEMORY_STORE = "stores/memory/memory-store.ts";
 
 /** Only the files of a framework may import its packages. */
-function framework(name: string, packages: readonly string[]): Layer {
+function framework(name: string, packages: readonly string[]): WrittenLayer {
   return { files: [`middleware/${name}`], may: ["middleware/", ...BELOW_MIDDLEWARE], packages };
 }
 
 /** The entry point of a store joins it to its coordinations, so it stands above both. */
-function storeEntry(file: string, store: string, packages: readonly string[] = []): Layer {
+function storeEntry(file: string, store: string, packages: readonly string[] = []): WrittenLayer {
   return {
     files: [file],
-    may: [...DOWN, "runtime/", store, "coordination/share-store.ts"],
+    may: [...CORE_AND_PORTS, "runtime/", store, "coordination/share-store.ts"],
     packages,
   };
 }
 
-/** Imports point down. If a layer needs anything else, the caller passes it. */
-export const LAYERS: readonly Layer[] = [
+const FOUNDATION: WrittenLayer[] = [
   { files: ["platform/"], may: [], packages: ["node:", "@noble/hashes"] },
-  { files: ["errors.ts"], may: ["platform/"], packages: [] },
-  { files: ["options/"], may: ["errors.ts"], packages: [] },
-  { files: ["algorithms/"], may: ["errors.ts", "platform/", "options/"], packages: [] },
-  { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"], packages: [] },
-  { files: ["decisions/"], may: ["options/", "algorithms/", "policy/"], packages: [] },
-  { files: ["limiter.ts"], may: CORE, packages: [] },
-  { files: ["ports/"], may: [...CORE, "limiter.ts"], packages: [] },
+  { files: ["errors.ts"], may: ["platform/"] },
+  { files: ["options/"], may: ["errors.ts"] },
+  { files: ["algorithms/"], may: ["errors.ts", "platform/", "options/"] },
+  { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"] },
+  { files: ["decisions/"], may: ["options/", "algorithms/", "policy/"] },
+  { files: ["limiter.ts"], may: CORE },
+  { files: ["ports/"], may: [...CORE, "limiter.ts"] },
   { files: ["runtime/"], may: ["platform/", "options/", "ports/"], packages: ["node:"] },
-  { files: ["stores/request-identity.ts", "stores/part-answer.ts"], may: DOWN, packages: [] },
-  { files: ["stores/build-outcome.ts"], may: [...DOWN, "stores/part-answer.ts"], packages: [] },
+];
+
+/** A store knows no coordination. */
+const STORES: WrittenLayer[] = [
+  { files: STORE_HELPERS, may: CORE_AND_PORTS },
+  { files: ["stores/build-outcome.ts"], may: [...CORE_AND_PORTS, "stores/part-answer.ts"] },
   {
     files: ["stores/memory/"],
-    may: [
-      ...DOWN,
-      "runtime/",
-      "stores/request-identity.ts",
-      "stores/part-answer.ts",
-      "stores/build-outcome.ts",
-    ],
-    packages: [],
+    may: [...CORE_AND_PORTS, "runtime/", ...STORE_HELPERS, "stores/build-outcome.ts"],
   },
   {
     files: ["stores/rows/"],
-    may: [
-      ...DOWN,
-      "runtime/",
-      "stores/memory/",
-      "stores/request-identity.ts",
-      "stores/part-answer.ts",
-    ],
-    packages: [],
+    may: [...CORE_AND_PORTS, "runtime/", "stores/memory/", ...STORE_HELPERS],
   },
   {
     files: ["stores/redis/"],
-    may: [
-      ...DOWN,
-      "runtime/",
-      "stores/request-identity.ts",
-      "stores/part-answer.ts",
-      "stores/build-outcome.ts",
-    ],
+    may: [...CORE_AND_PORTS, "runtime/", ...STORE_HELPERS, "stores/build-outcome.ts"],
     packages: ["node:", "ioredis"],
   },
   {
     files: ["stores/sql/"],
-    may: [...DOWN, "runtime/", "stores/rows/"],
+    may: [...CORE_AND_PORTS, "runtime/", "stores/rows/"],
     packages: ["node:", "pg"],
   },
-  { files: ["stores/cloudflare/"], may: [...DOWN, "runtime/", "stores/rows/"], packages: [] },
+  { files: ["stores/cloudflare/"], may: [...CORE_AND_PORTS, "runtime/", "stores/rows/"] },
+];
+
+/** Hybrid builds on central, and share-store.ts joins both to a store. */
+const SHARED_STORE_COORDINATIONS: WrittenLayer[] = [
   {
     files: ["coordination/share-store.ts"],
     may: [
-      ...DOWN,
+      ...CORE_AND_PORTS,
       "runtime/",
-      "stores/memory/memory-store.ts",
+      MEMORY_STORE,
       "coordination/central/",
       "coordination/hybrid/",
     ],
-    packages: [],
   },
   {
     files: ["coordination/central/"],
-    may: [...DOWN, "runtime/system.ts", "stores/memory/memory-store.ts"],
-    packages: [],
+    may: [...CORE_AND_PORTS, "runtime/system.ts", MEMORY_STORE],
   },
-  { files: ["coordination/hybrid/"], may: [...DOWN, "coordination/central/"], packages: [] },
+  { files: ["coordination/hybrid/"], may: [...CORE_AND_PORTS, "coordination/central/"] },
+];
+
+/** Most of gossip needs neither a store nor Node. The files that do are listed, so that the rest stays free of both. */
+const GOSSIP: WrittenLayer[] = [
+  // These keep the counts in a memory store.
   {
     files: [
       "coordination/gossip/index.ts",
@@ -104,48 +101,59 @@ export const LAYERS: readonly Layer[] = [
       "coordination/gossip/counts/key-counts.ts",
     ],
     may: [
-      ...DOWN,
+      ...CORE_AND_PORTS,
       "coordination/gossip/",
       "runtime/",
-      "stores/memory/memory-store.ts",
+      MEMORY_STORE,
       "stores/rows/limit-format.ts",
     ],
-    packages: [],
   },
+  // These reuse the formats of stored rows.
   {
     files: [
       "coordination/gossip/wire/count-format.ts",
       "coordination/gossip/state-transfer/saved-gossip.ts",
     ],
-    may: [...DOWN, "coordination/gossip/", "stores/rows/"],
-    packages: [],
+    may: [...CORE_AND_PORTS, "coordination/gossip/", "stores/rows/"],
   },
-  { files: ["coordination/gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
+  // These two layers use Node.
   {
-    files: ["coordination/gossip/wire/signed-transport.ts"],
-    may: [...DOWN, "coordination/gossip/"],
+    files: ["coordination/gossip/http/"],
+    may: [...CORE_AND_PORTS, "runtime/"],
     packages: ["node:"],
   },
   {
+    files: ["coordination/gossip/wire/signed-transport.ts"],
+    may: [...CORE_AND_PORTS, "coordination/gossip/"],
+    packages: ["node:"],
+  },
+  // All other files. They may import these of the exceptions above.
+  {
     files: ["coordination/gossip/"],
     may: [
-      ...DOWN,
+      ...CORE_AND_PORTS,
       "coordination/gossip/counts/counting-store.ts",
       "coordination/gossip/counts/key-counts.ts",
       "coordination/gossip/state-transfer/saved-gossip.ts",
       "coordination/gossip/wire/signed-transport.ts",
       "coordination/gossip/wire/count-format.ts",
     ],
-    packages: [],
   },
+];
+
+/** Entry points that export one part of the library. */
+const NARROW_ENTRY_POINTS: WrittenLayer[] = [
   storeEntry("redis.ts", "stores/redis/"),
   storeEntry("postgres.ts", "stores/sql/"),
   storeEntry("sqlite.ts", "stores/sql/", ["node:"]),
   storeEntry("cloudflare.ts", "stores/cloudflare/"),
-  { files: ["fetch.ts"], may: ["middleware/", "outgoing/"], packages: [] },
-  { files: ["internal/platform.ts"], may: ["platform/"], packages: [] },
-  { files: ["internal/options.ts"], may: DOWN, packages: [] },
-  { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
+  { files: ["fetch.ts"], may: ["middleware/", "outgoing/"] },
+  { files: ["internal/platform.ts"], may: ["platform/"] },
+  { files: ["internal/options.ts"], may: CORE_AND_PORTS },
+];
+
+const LIMITER: WrittenLayer[] = [
+  { files: ["calls/"], may: [...CORE_AND_PORTS, "limiter.ts", "runtime/"] },
   {
     files: [
       "create-limiter.ts",
@@ -154,13 +162,17 @@ export const LAYERS: readonly Layer[] = [
       "open-policies.ts",
       "singleton.ts",
     ],
-    may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory/memory-store.ts"],
-    packages: [],
+    may: [...CORE_AND_PORTS, "limiter.ts", "calls/", "runtime/", MEMORY_STORE],
   },
+];
+
+/** Code that connects a limiter to frameworks and other libraries. */
+const ADAPTERS: WrittenLayer[] = [
+  // Only the short form may create a limiter, so that users of tidegate-client do not get one in their bundle.
   {
     files: ["middleware/core/options/short-form.ts"],
     may: [
-      ...DOWN,
+      ...CORE_AND_PORTS,
       "limiter.ts",
       "create-limiter.ts",
       "runtime/",
@@ -168,7 +180,6 @@ export const LAYERS: readonly Layer[] = [
       "middleware/core/options/settings.ts",
       "middleware/core/misuse.ts",
     ],
-    packages: [],
   },
   framework("express", ["express"]),
   framework("fastify", ["fastify"]),
@@ -182,51 +193,60 @@ export const LAYERS: readonly Layer[] = [
   framework("ws", ["node:", "ws"]),
   {
     files: ["drop-in/"],
-    may: [...DOWN, "limiter.ts", "create-limiter.ts", "runtime/"],
-    packages: [],
+    may: [...CORE_AND_PORTS, "limiter.ts", "create-limiter.ts", "runtime/"],
   },
   {
     files: ["outgoing/ai/"],
     may: [...BELOW_MIDDLEWARE, "middleware/core/", "outgoing/"],
-    packages: [],
   },
   {
     files: ["outgoing/"],
     may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/abort.ts", "calls/call-context.ts"],
-    packages: [],
   },
-  { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
-  { files: ["opentelemetry/"], may: [...DOWN, "runtime/"], packages: [] },
+  { files: ["middleware/"], may: BELOW_MIDDLEWARE },
+  { files: ["opentelemetry/"], may: [...CORE_AND_PORTS, "runtime/"] },
+];
+
+/** Entry points that export from many layers. */
+const WIDE_ENTRY_POINTS: WrittenLayer[] = [
   {
     files: ["internal/index.ts", "internal/redis.ts"],
-    may: [...DOWN, "calls/", "stores/", "coordination/", "runtime/"],
-    packages: [],
+    may: [...CORE_AND_PORTS, "calls/", "stores/", "coordination/", "runtime/"],
   },
   {
     files: ["internal/service.ts"],
     may: [
-      ...DOWN,
+      ...CORE_AND_PORTS,
       "calls/",
       "stores/",
       "runtime/",
       "middleware/core/response/denial-page.ts",
       "middleware/core/response/reset-time.ts",
     ],
-    packages: [],
   },
   {
     files: ["index.ts"],
     may: [
-      ...DOWN,
+      ...CORE_AND_PORTS,
       "limiter.ts",
       "create-limiter.ts",
       "limiter-options.ts",
       "runtime/manual-clock.ts",
-      "stores/memory/memory-store.ts",
+      MEMORY_STORE,
       "middleware/core/response/denial-page.ts",
       "middleware/core/response/problem-details.ts",
       "middleware/core/response/rate-limit-headers.ts",
     ],
-    packages: [],
   },
 ];
+
+export const LAYERS: readonly Layer[] = [
+  ...FOUNDATION,
+  ...STORES,
+  ...SHARED_STORE_COORDINATIONS,
+  ...GOSSIP,
+  ...NARROW_ENTRY_POINTS,
+  ...LIMITER,
+  ...ADAPTERS,
+  ...WIDE_ENTRY_POINTS,
+].map(({ files, may, packages = [] }) => ({ files, may, packages }));

@@ -1,4 +1,6 @@
-// Applies the rules to the repository. The rules' own tests are in rules.test.ts.
+// Applies the rules of this folder to every file of the repository, and checks that generated files are up to date.
+// A rule returns its problems as sentences, so a failure lists each file and what is wrong with it. The rules' own
+// tests are in rules.test.ts.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -10,7 +12,7 @@ import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts
 import { allFiles, exists, ROOT, read } from "./repository-files.ts";
 
 const files = allFiles();
-const isCode = (path: string) => /\.(tsx?|mjs|js)$/.test(path);
+const isCode = (path: string) => /\.(tsx?|mjs|js|lua|proto|py|go)$/.test(path);
 const isText = (path: string) =>
   /\.(tsx?|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) &&
   !path.endsWith("package-lock.json");
@@ -41,9 +43,7 @@ function testRule(
 
 testRule(
   "files and lines are short",
-  files.filter(
-    (path) => (isCode(path) || /\.(lua|proto|py|go)$/.test(path)) && !REDIS_SCRIPTS.includes(path),
-  ),
+  files.filter((path) => isCode(path) && !REDIS_SCRIPTS.includes(path)),
   lengthProblems,
 );
 testRule(
@@ -64,11 +64,12 @@ testRule(
 
 for (const directory of packages) {
   const manifest = manifestOf(directory);
-  const own = files.filter((path) => path.startsWith(`${directory}/`));
-  const relative = own.map((path) => path.replace(directory, "."));
+  const packageFiles = files
+    .filter((path) => path.startsWith(`${directory}/`))
+    .map((path) => path.replace(directory, "."));
 
   test(`${directory}: the entry points match the exports`, () => {
-    assert.deepEqual(entryPointProblems(manifest, relative), []);
+    assert.deepEqual(entryPointProblems(manifest, packageFiles), []);
   });
 }
 
@@ -97,6 +98,7 @@ testRule("commands and files quoted in documents exist", documents, (_path, text
 // The scripts install with `npm install --no-save`, which would hide a lock file that is out of date.
 test("package-lock.json has the dependencies of each package.json", () => {
   const locked = JSON.parse(read("package-lock.json")).packages;
+  // The workspaces, and the root under the name "".
   const folders = Object.keys(locked).filter((path) => !path.includes("node_modules/"));
 
   for (const folder of folders) {

@@ -1,4 +1,6 @@
-// The code of docs/recipes/rollover.md, under several calendars.
+// Runs the code of docs/recipes/rollover.md under several calendars, on a manual clock. A customer gets 100 units in
+// each monthly period, and an hourly job adds the unused ones to the limit of the next period. The job lets the first
+// ten minutes of a period pass, so that the reservations of the period before can be settled.
 
 import assert from "node:assert/strict";
 import { calendarWindow, type Limiter, manualClock } from "tidegate";
@@ -11,8 +13,10 @@ interface Recipe {
   rollOver(account: object): Promise<void>;
 }
 
+const MONTHLY = 100;
+const RESERVED = 80;
 const ada = { policy: "api", key: "ada" };
-/** Each calendar, with the starts of three periods in 2027, in UTC. */
+/** Each calendar, with the starts of the periods 0, 1 and 2, as month, day and hour of 2027 in UTC. */
 const CALENDARS = [
   { calendar: {}, starts: ["01-01T00", "02-01T00", "03-01T00"] },
   { calendar: { timeZone: "Europe/Berlin" }, starts: ["01-31T23", "02-28T23", "03-31T22"] },
@@ -24,6 +28,15 @@ const CALENDARS = [
     starts: ["01-31T01", "03-01T01", "03-31T00"],
   },
 ] as const;
+
+/** How a reservation of period 0 ends, and the limit of period 1: its own units, and the unused ones. */
+const OUTCOMES = [
+  { outcome: "fails", used: 0, limit: MONTHLY + 100 },
+  { outcome: "uses 30", used: 30, limit: MONTHLY + 70 },
+  { outcome: "uses all", used: RESERVED, limit: MONTHLY + 20 },
+  // A reservation that is never settled keeps its units.
+  { outcome: "expires", used: undefined, limit: MONTHLY + 20 },
+];
 
 for (const { calendar, starts } of CALENDARS)
   describe(`rollover with the calendar ${JSON.stringify(calendar)}`, () => {
@@ -38,8 +51,9 @@ for (const { calendar, starts } of CALENDARS)
       });
       t.onTestFinished(() => limiter.close());
       const account = await signUp(ada.key);
+
       /** Runs the job some minutes after the start of a period, and returns the limit. */
-      async function runJob(period: number, minutes: number) {
+      async function runJob({ period, minutes }: { period: number; minutes: number }) {
         clock.setUs(1_000 * (startMs(period) + 60_000 * minutes));
         await rollOver(account);
         return (await limiter.peek(ada)).limit;
@@ -50,29 +64,25 @@ for (const { calendar, starts } of CALENDARS)
     test("a new customer gets nothing extra, and each period carries over once", async (t) => {
       const { runJob } = await signUpAda(t);
 
-      // The recipe grants 100 units in each period, and none is used.
-      for (const [period, limit] of [100, 200, 300].entries()) {
+      // No unit is used, so each period adds all of its own.
+      for (const [period, limit] of [MONTHLY, 2 * MONTHLY, 3 * MONTHLY].entries()) {
         for (const hours of [1, 2, 24, 27 * 24]) {
-          assert.equal(await runJob(period, 60 * hours), limit);
+          assert.equal(await runJob({ period, minutes: 60 * hours }), limit);
         }
       }
     });
 
-    for (const { outcome, used, limit } of [
-      { outcome: "fails", used: 0, limit: 200 },
-      { outcome: "uses 30", used: 30, limit: 170 },
-      { outcome: "uses all", used: 80, limit: 120 },
-      { outcome: "expires", used: undefined, limit: 120 },
-    ])
-      test(`a reservation of 80 is open at midnight, and ${outcome}`, async (t) => {
+    for (const { outcome, used, limit } of OUTCOMES)
+      test(`a reservation of ${RESERVED} is open at midnight, and ${outcome}`, async (t) => {
         const { limiter, runJob } = await signUpAda(t);
-        await runJob(1, -1);
-        const reservation = await limiter.reserve({ ...ada, cost: 80 }, { ttl: "5m" });
+        await runJob({ period: 1, minutes: -1 });
+        const reservation = await limiter.reserve({ ...ada, cost: RESERVED }, { ttl: "5m" });
 
-        await runJob(1, 0);
-        await runJob(1, 3);
+        // These runs must carry nothing over yet.
+        await runJob({ period: 1, minutes: 0 });
+        await runJob({ period: 1, minutes: 3 });
         if (used !== undefined) await limiter.settle(reservation, used);
 
-        assert.equal(await runJob(1, 60), limit);
+        assert.equal(await runJob({ period: 1, minutes: 60 }), limit);
       });
   });

@@ -1,4 +1,6 @@
-// Runs the examples of a page, with a real Redis and a real service if they need them.
+// Runs the programs and shell blocks of a page in a temporary folder, and compares their output with the page's.
+// A real Redis and a real service are started if the code mentions them. The terminal replaces the usual ports in
+// the code by theirs.
 
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
@@ -12,6 +14,7 @@ import { isExempt, outputOf, programsOf } from "./programs.ts";
 
 const REDIS = "redis://127.0.0.1:6379";
 const DEMO = /npm run example -- demo/g;
+/** A port of the service, or any command but the two that work without it. */
 const NEEDS_SERVICE = /:808[012]|tidegate (?!(-- )?(config|simulate))/;
 
 /** Names the service, turns HTTP errors into failures, and shortens long runs. */
@@ -22,26 +25,45 @@ function adapt(script: string): string {
     .replace(DEMO, "$& --seconds 5");
 }
 
+/** Returns the shell blocks to run, each with the output that the next block shows. */
+function scriptsOf(blocks: readonly CodeBlock[]) {
+  return blocks.flatMap((block, index) => {
+    if (block.language !== "sh" || isExempt(block)) return [];
+    return [{ code: adapt(block.code), output: outputOf(blocks[index + 1]) }];
+  });
+}
+
+/** Starts a service with the page's configuration, or else with the example file. */
+function startService(blocks: readonly CodeBlock[]) {
+  const yaml = blocks.find(({ flags }) => flags.file === "tidegate.yaml")?.code;
+  return startTidegate(yaml ?? read("packages/server/tidegate.example.yaml"));
+}
+
+async function writeYamlFiles(terminal: Terminal, blocks: readonly CodeBlock[]): Promise<void> {
+  for (const { language, flags, code } of blocks) {
+    if (language === "yaml" && flags.file) await terminal.write(flags.file, code);
+  }
+}
+
+async function runAndCompare(terminal: Terminal, code: string, output: string | undefined) {
+  const stdout = await terminal.run(code);
+  if (output !== undefined) assert.equal(stdout.trim(), output.trim());
+}
+
 /** Rejects if an example fails, or prints another output than the page shows. */
 export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
   const programs = programsOf(page, blocks);
   // All programs are written, since they may import each other. Only tests and those with an output are run.
   const runnable = programs.filter(({ code, output }) => output || code.includes('"node:test"'));
-  const scripts = blocks.flatMap((block, index) =>
-    block.language === "sh" && !isExempt(block)
-      ? { code: adapt(block.code), output: outputOf(blocks[index + 1]) }
-      : [],
-  );
+  const scripts = scriptsOf(blocks);
+
   const allCode = [...runnable, ...scripts].map(({ code }) => code).join();
   const needsRedis = allCode.includes(REDIS);
   const runsDemo = allCode.match(DEMO) !== null;
   if (withoutRedis && (needsRedis || runsDemo)) return;
 
-  const yaml = blocks.find(({ flags }) => flags.file === "tidegate.yaml")?.code;
   const redis = needsRedis ? await startRedis() : undefined;
-  const service = NEEDS_SERVICE.test(allCode)
-    ? await startTidegate(yaml ?? read("packages/server/tidegate.example.yaml"))
-    : undefined;
+  const service = NEEDS_SERVICE.test(allCode) ? await startService(blocks) : undefined;
   const terminal = new Terminal();
   Object.assign(terminal.ports, {
     6379: redis?.port,
@@ -50,20 +72,16 @@ export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
     8082: service?.adminPort,
   });
 
-  const run = async (code: string, output: string | undefined) => {
-    const stdout = await terminal.run(code);
-    if (output !== undefined) assert.equal(stdout.trim(), output.trim());
-  };
   try {
     terminal.linkRepository();
     symlinkSync(join(ROOT, "node_modules"), join(terminal.directory, "node_modules"));
     for (const { file, code } of programs) await terminal.write(`programs/${file}`, code);
-    for (const { language, flags, code } of blocks)
-      if (language === "yaml" && flags.file) await terminal.write(flags.file, code);
+    await writeYamlFiles(terminal, blocks);
 
-    for (const { file, output } of runnable)
-      await run(`node --conditions=@tidegate/source programs/${file}`, output);
-    for (const { code, output } of scripts) await run(code, output);
+    for (const { file, output } of runnable) {
+      await runAndCompare(terminal, `node --conditions=@tidegate/source programs/${file}`, output);
+    }
+    for (const { code, output } of scripts) await runAndCompare(terminal, code, output);
   } finally {
     await Promise.all([terminal.stop(), redis?.stop(), service?.stop()]);
   }

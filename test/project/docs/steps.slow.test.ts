@@ -1,4 +1,7 @@
-// Blocks that start a service, or need input that their page does not show.
+// Runs the code blocks of the documentation that start a service, or need input that their page does not show.
+// `followPage` gives each test a shell in a temporary folder, in which free ports replace the usual ones, and
+// `block(text)`, which returns the page's first block with that text. It fails if a block names this file as its test
+// and is not used. Where a page prints "…", the test fills in a value.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -9,40 +12,52 @@ import { dirname, join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import type { Terminal } from "tidegate-test-support/terminal";
 import { test } from "vitest";
 import { POLICIES } from "../../../packages/server/test/config/support.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 const LOGIN = `curl -s localhost:8080/v1/check -H content-type:application/json -d '{"policy":"login","key":"ada"}'`;
+const GRPC_PORT = "8081";
+const ADMIN_PORT = "8082";
+/** The W3C header of a sampled trace: version, trace id, span id and flags. */
+const SAMPLED_TRACE = `traceparent:00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
+
+type FindBlock = (text: string) => string;
+
+async function assertAdminCallsNeedToken(terminal: Terminal, block: FindBlock): Promise<void> {
+  await terminal.start(block("token new"), ADMIN_PORT);
+  await eventually(async () => assert.match(await terminal.run(LOGIN), /"allowed":true/));
+  await assert.rejects(terminal.run("curl -fsS localhost:8082/admin/v1/status"), /error: 401/);
+  await terminal.stop();
+}
+
+async function assertCommandCallsOverTls(terminal: Terminal, block: FindBlock): Promise<void> {
+  const token = "the-token-of-alice-in-this-test";
+  const fixtureByFile = { server: "certificate", "server-key": "key", ca: "ca" };
+  for (const [file, fixture] of Object.entries(fixtureByFile)) {
+    await terminal.write(`${file}.pem`, read(`test/fixtures/tls/nodes/${fixture}.pem`));
+  }
+
+  const access = block("ALICE_TOKEN").replace("[admin]", "[check]");
+  await terminal.write("tidegate.yaml", block("tls:") + access + POLICIES.replace("api", "login"));
+  await terminal.start(`ALICE_TOKEN=${token} tidegate serve`);
+
+  const check = block("TIDEGATE_CA").replace("…", token).replace("limits.example.org", "127.0.0.1");
+  await eventually(() => terminal.run(check));
+}
 
 test("an admin token protects admin calls, and a command calls over TLS", { tags: "long" }, () =>
   followPage("docs/access.md", async (terminal, block) => {
-    await terminal.start(block("token new"), "8082");
-    await eventually(async () => assert.match(await terminal.run(LOGIN), /"allowed":true/));
-    await assert.rejects(terminal.run("curl -fsS localhost:8082/admin/v1/status"), /error: 401/);
-    await terminal.stop();
-
-    const token = "the-token-of-alice-in-this-test";
-    const files = { server: "certificate", "server-key": "key", ca: "ca" };
-    for (const [name, fixture] of Object.entries(files))
-      await terminal.write(`${name}.pem`, read(`test/fixtures/tls/nodes/${fixture}.pem`));
-    const access = block("ALICE_TOKEN").replace("[admin]", "[check]");
-    await terminal.write(
-      "tidegate.yaml",
-      block("tls:") + access + POLICIES.replace("api", "login"),
-    );
-    await terminal.start(`ALICE_TOKEN=${token} tidegate serve`);
-
-    const check = block("TIDEGATE_CA")
-      .replace("…", token)
-      .replace("limits.example.org", "127.0.0.1");
-    await eventually(() => terminal.run(check));
+    await assertAdminCallsNeedToken(terminal, block);
+    await assertCommandCallsOverTls(terminal, block);
   }),
 );
 
 test("the id of a denial leads to its key", () =>
   followPage("docs/admin.md", async (terminal, block) => {
-    await terminal.start("tidegate serve", "8082");
+    await terminal.start("tidegate serve", ADMIN_PORT);
+    // Logs in until a response is a denial, whose id begins with "tgd_".
     const id = await eventually(async () => /:tgd_([^"]+)/.exec(await terminal.run(LOGIN))![1]!);
     assert.match(await terminal.run(block("tgd_…").replace("…", id)), /\bada\b/);
   }));
@@ -59,7 +74,7 @@ test("the service sends spans to the collector", { tags: "long" }, (t) =>
 
     const paths: unknown[] = [];
     collector.on("request", ({ url }) => paths.push(url));
-    await terminal.run(`${LOGIN} -H traceparent:00-${"a".repeat(32)}-${"b".repeat(16)}-01`);
+    await terminal.run(`${LOGIN} -H ${SAMPLED_TRACE}`);
     await eventually(() => assert.equal(paths[0], "/v1/traces"));
   }),
 );
@@ -82,7 +97,7 @@ test(
       await terminal.stop();
 
       await terminal.write("tidegate.yaml", block("files:").replace("0.0.0.0", "127.0.0.1"));
-      const log = await terminal.start(block("tidegate serve"), "8081");
+      const log = await terminal.start(block("tidegate serve"), GRPC_PORT);
       await eventually(() => assert.match(log(), /edge\.user/));
 
       await terminal.run(block("config import"));
@@ -92,6 +107,7 @@ test(
 
 test("a wrong configuration gives the errors of the page", () =>
   followPage("docs/configuration.md", async (terminal, block) => {
+    // Make the page's mistakes: a fractional size, a rate without a period, and a misspelt store.
     const policies = block("policies:").replace("100", "1.5").replace("10/s", "10");
     await terminal.write("tidegate.yaml", `\nstore: memroy\n${policies}`);
 
@@ -102,20 +118,30 @@ test("a wrong configuration gives the errors of the page", () =>
     for (const part of block("memroy").split("…")) assert.ok(output.includes(part), output);
   }));
 
+/** A column's first name, which ends in "/" or ".ts", and any further names after single spaces. */
+const NAMES_IN_LISTING = /(?<=^| {2}| (?=src\/))[\w/-]+(\/|\.ts)( [\w-]+(\/|\.ts))*(?= )/gm;
+
+/** Returns the paths in a listing. One that begins with "src/" belongs to the package that was listed last. */
+function listedPaths(listing: string): string[] {
+  const paths: string[] = [];
+  let lastPackage = "";
+
+  for (const [names] of listing.matchAll(NAMES_IN_LISTING)) {
+    const [first = "", ...siblings] = names.split(" ");
+    if (first.startsWith("packages/")) lastPackage = first;
+    const path = join(ROOT, first.startsWith("src/") ? lastPackage : "", first);
+    paths.push(path, ...siblings.map((name) => join(dirname(path), name)));
+  }
+  return paths;
+}
+
 test("the listed folders and files exist", () =>
   followPage("ARCHITECTURE.md", async (_, block) => {
-    for (const [folder] of block("an application  ").matchAll(/\w+\//g))
+    for (const [folder] of block("an application  ").matchAll(/\w+\//g)) {
       assert.ok(existsSync(join(ROOT, "packages/tidegate/src", folder)), `there is no ${folder}`);
-
-    let parent = "";
-    // A name after a single space is in the same folder as the name before it.
-    const paths = /(?<=^| {2}| (?=src\/))[\w/-]+(\/|\.ts)( [\w-]+(\/|\.ts))*(?= )/gm;
-    for (const [names] of block("src/index.ts").matchAll(paths)) {
-      const [first = "", ...others] = names.split(" ");
-      if (first.startsWith("packages/")) parent = first;
-      const path = join(ROOT, first.startsWith("src/") ? parent : "", first);
-      for (const one of [path, ...others.map((name) => join(dirname(path), name))])
-        assert.ok(existsSync(one), `there is no ${one}`);
+    }
+    for (const path of listedPaths(block("src/index.ts"))) {
+      assert.ok(existsSync(path), `there is no ${path}`);
     }
   }));
 

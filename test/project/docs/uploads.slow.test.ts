@@ -1,4 +1,6 @@
-// What docs/recipes/uploads.md says about Node and Express.
+// Checks what docs/recipes/uploads.md says about Node and Express. The recipe charges an upload by its Content-Length
+// before the body is read. That is safe only if a body cannot be larger, and fair only if the bytes that never arrive
+// are given back. Raw sockets send the requests that fetch() cannot.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -29,24 +31,29 @@ test("a body is never larger than its Content-Length", async (t) => {
   socket.write(`${head}\r\nfour${head}Connection: close\r\n\r\nmore`);
   assert.deepEqual((await text(socket)).match(/read \d+/g), ["read 4", "read 4"]);
 
-  const packed = { method: "POST", headers: { "content-encoding": "gzip" }, body: gzipSync("a") };
-  assert.equal((await fetch(`http://127.0.0.1:${port}`, packed)).status, 415);
+  // A compressed body could inflate beyond its length, so it is rejected.
+  const gzipped = { method: "POST", headers: { "content-encoding": "gzip" }, body: gzipSync("a") };
+  assert.equal((await fetch(`http://127.0.0.1:${port}`, gzipped)).status, 415);
 });
 
-test("an upload that breaks off is charged only the bytes that have arrived", async (t) => {
+/** Evaluates the page's first block, with `scope` in the place of its imports. The clock stands, so nothing refills. */
+function loadUploadRecipe() {
   const code = stripTypeScriptTypes(
     codeBlocks("docs/recipes/uploads.md")[0]!.code.replace(/^import .*/gm, ""),
   );
   const onManualClock = (options: LimiterOptions) =>
     createLimiter({ ...options, clock: manualClock() });
   const scope = { express, createLimiter: onManualClock, tokenBucket, rateLimit };
-  const { app, limiter } = new Function(...Object.keys(scope), `${code}; return { app, limiter };`)(
-    ...Object.values(scope),
-  );
+  const evaluate = new Function(...Object.keys(scope), `${code}; return { app, limiter };`);
+  return evaluate(...Object.values(scope));
+}
+
+test("an upload that breaks off is charged only the bytes that have arrived", async (t) => {
+  const { app, limiter } = loadUploadRecipe();
   const server = app.listen(0, "127.0.0.1");
   await once(server, "listening");
   t.onTestFinished(() => server.close().closeAllConnections());
-  const hasUsed = (bytes: number) =>
+  const untilCharged = (bytes: number) =>
     eventually(async () => {
       const { limits } = await limiter.usage({ policy: "bytes", key: "127.0.0.1" });
       assert.equal(limits[0].used, bytes);
@@ -54,8 +61,8 @@ test("an upload that breaks off is charged only the bytes that have arrived", as
 
   const socket = connect(server.address().port, "127.0.0.1");
   socket.write("POST /upload HTTP/1.1\r\nHost: a\r\nContent-Length: 60000\r\n\r\nfour");
-  await hasUsed(60_000);
+  await untilCharged(60_000);
 
   socket.destroy();
-  await hasUsed(4);
+  await untilCharged("four".length);
 });

@@ -1,5 +1,7 @@
-// examples/ai-gateway in front of the stand-in model. test/behaviour/ai has the endings of its calls, and
-// test/outside/models has real servers and the libraries of Python.
+// Runs examples/ai-gateway in front of its stand-in model. The gateway reserves the estimated cost of a call
+// from the budgets, forwards the call to an upstream, and then charges the usage that the model reports. All requests
+// come from Ada, of the organisation "acme". test/behaviour/ai tests the ways in which a call can end, and
+// test/outside/models uses real servers and the libraries of Python.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -22,6 +24,16 @@ const CHAT = "chat/completions";
 const ORG = { policy: "org", key: "acme" };
 /** The price of an answer of the stand-in model: 20 new input tokens at 1, 10 cached at 0.1, and 12 of output at 5. */
 const PRICE_OF_CALL = 81;
+
+// The example's own limits.
+const ORG_MICRODOLLARS = 50_000_000;
+const MAX_BODY_BYTES = 8_000_000;
+const MAX_CONTENT_DEPTH = 3;
+const MAX_OPEN_REQUESTS = 16;
+const DEFAULT_OUTPUT_TOKENS = 4_096;
+const MAX_OUTPUT_TOKENS = 16_000;
+
+/** No upstream may get either of these from the caller. */
 const headers = { authorization: "Bearer key-of-ada", "anthropic-beta": "costly" };
 const post = (url: string, path: string, fields: object) =>
   fetch(`${url}/v1/${path}`, {
@@ -39,14 +51,14 @@ async function start(context: TestContext, upstream: object = {}, clock?: Clock)
   const model = createModelServer();
   const settings = standInSettings(await listen(context, model));
 
-  const send = fetch;
+  const realFetch = fetch;
   vi.spyOn(globalThis, "fetch").mockImplementation((url, init = {}) => {
     if (String(url).startsWith(settings.upstreams[0]!.url))
       received.push({
         headers: Object.fromEntries(init.headers as Headers),
         body: JSON.parse(`${init.body}`),
       });
-    return send(url, init);
+    return realFetch(url, init);
   });
 
   const upstreams = [{ ...settings.upstreams[0], ...upstream }];
@@ -54,51 +66,61 @@ async function start(context: TestContext, upstream: object = {}, clock?: Clock)
   return { url: await listen(context, gateway), limiter, gateway, model, received };
 }
 
+const nested = (depth: number): object[] =>
+  depth === 0 ? [] : [{ role: "user", content: nested(depth - 1) }];
+
+/** Fields of a call to /v1/responses, and the status of its answer. */
+const STATUS_BY_FIELDS = [
+  // Fields that add no unknown cost.
+  { status: 200, fields: { tools: [{ type: "function" }] } },
+  { status: 200, fields: { include: [], background: false, previous_response_id: null } },
+
+  // A maximum of output under the name of another API, or with a wrong value.
+  { status: 400, fields: { max_output_tokens: undefined, max_tokens: 5 } },
+  { status: 400, fields: { max_output_tokens: -1 } },
+  { status: 400, fields: { max_output_tokens: "5" } },
+
+  // Work or input whose cost the request does not show.
+  { status: 400, fields: { background: true } },
+  { status: 400, fields: { n: 4 } },
+  { status: 400, fields: { service_tier: "priority" } },
+  { status: 400, fields: { previous_response_id: "resp_1" } },
+  { status: 400, fields: { tools: [{ type: "web_search" }] } },
+  { status: 400, fields: { input: [{ id: "msg_1" }] } },
+  {
+    status: 400,
+    fields: { input: [{ role: "user", content: [{ type: "input_file", file_id: "f" }] }] },
+  },
+  { status: 400, fields: { input: [{ type: "additional_tools", role: "developer", tools: [] }] } },
+  { status: 400, fields: { input: [{ role: "user", content: [{ type: "input_audio" }] }] } },
+
+  // Input that is odd, too deep, has too many JSON values, or too many bytes.
+  { status: 400, fields: { input: [{ type: { toString: 1 } }] } },
+  { status: 200, fields: { input: nested(MAX_CONTENT_DEPTH) } },
+  { status: 400, fields: { input: nested(MAX_CONTENT_DEPTH + 1) } },
+  { status: 413, fields: { input: Array(250_000).fill({}) } },
+  { status: 413, fields: { input: "x".repeat(MAX_BODY_BYTES) } },
+
+  // No model, and a name that every object inherits.
+  { status: 400, fields: { model: undefined } },
+  { status: 404, fields: { model: "constructor" } },
+];
+
 test("the gateway forwards no request whose cost it cannot bound", async (context) => {
   const { url } = await start(context);
-  const nested = (depth: number): object[] =>
-    depth === 0 ? [] : [{ role: "user", content: nested(depth - 1) }];
 
-  for (const { fields, status } of [
-    { status: 200, fields: { tools: [{ type: "function" }] } },
-    { status: 200, fields: { include: [], background: false, previous_response_id: null } },
-    { status: 400, fields: { max_output_tokens: undefined, max_tokens: 5 } },
-    { status: 400, fields: { max_output_tokens: -1 } },
-    { status: 400, fields: { max_output_tokens: "5" } },
-    { status: 400, fields: { background: true } },
-    { status: 400, fields: { n: 4 } },
-    { status: 400, fields: { service_tier: "priority" } },
-    { status: 400, fields: { previous_response_id: "resp_1" } },
-    { status: 400, fields: { tools: [{ type: "web_search" }] } },
-    { status: 400, fields: { input: [{ id: "msg_1" }] } },
-    {
-      status: 400,
-      fields: { input: [{ role: "user", content: [{ type: "input_file", file_id: "f" }] }] },
-    },
-    {
-      status: 400,
-      fields: { input: [{ type: "additional_tools", role: "developer", tools: [] }] },
-    },
-    { status: 400, fields: { input: [{ role: "user", content: [{ type: "input_audio" }] }] } },
-    { status: 400, fields: { input: [{ type: { toString: 1 } }] } },
-    { status: 200, fields: { input: nested(3) } },
-    { status: 400, fields: { input: nested(4) } },
-    { status: 413, fields: { input: Array(250_000).fill({}) } },
-    { status: 413, fields: { input: "x".repeat(8_000_000) } },
-    { status: 400, fields: { model: undefined } },
-    { status: 404, fields: { model: "constructor" } },
-  ] as const) {
+  for (const { fields, status } of STATUS_BY_FIELDS) {
     const response = await post(url, "responses", { max_output_tokens: 5, ...fields });
     assert.equal(response.status, status, `${Object.keys(fields)}: ${await response.text()}`);
   }
 });
 
 test("each call gets a maximum that the budget can hold, under the names of its upstream", async (context) => {
-  const both = (max: number) => ({ max_completion_tokens: max, max_tokens: max });
+  const underBothNames = (max: number) => ({ max_completion_tokens: max, max_tokens: max });
   const cases: { path: string; fields: object; sent: object; maximumFields?: string[] }[] = [
-    { path: CHAT, fields: {}, sent: both(4_096) },
-    { path: CHAT, fields: { max_completion_tokens: 5 }, sent: both(5) },
-    { path: CHAT, fields: { max_tokens: 7 }, sent: both(7) },
+    { path: CHAT, fields: {}, sent: underBothNames(DEFAULT_OUTPUT_TOKENS) },
+    { path: CHAT, fields: { max_completion_tokens: 5 }, sent: underBothNames(5) },
+    { path: CHAT, fields: { max_tokens: 7 }, sent: underBothNames(7) },
     {
       path: CHAT,
       fields: { max_tokens: 7 },
@@ -108,7 +130,7 @@ test("each call gets a maximum that the budget can hold, under the names of its 
     {
       path: "responses",
       fields: { max_output_tokens: 128_000 },
-      sent: { max_output_tokens: 16_000 },
+      sent: { max_output_tokens: MAX_OUTPUT_TOKENS },
     },
     { path: "messages", fields: { max_tokens: 5 }, sent: { max_tokens: 5 } },
     { path: "embeddings", fields: {}, sent: {} },
@@ -131,9 +153,13 @@ test("a stream is charged by its usage, which only a caller who asked for it see
     const events = await response.text();
 
     assert.equal(/"usage"|"choices":\[\]/.test(events), include_usage === true);
+    // The model's whole answer is "sea " twelve times.
     assert.match(events, /(?:"sea ".*){12}\[DONE\]\n\n$/s);
     await eventually(async () =>
-      assert.equal((await limiter.peek({ ...ORG, cost: 0 })).remaining, 50_000_000 - PRICE_OF_CALL),
+      assert.equal(
+        (await limiter.peek({ ...ORG, cost: 0 })).remaining,
+        ORG_MICRODOLLARS - PRICE_OF_CALL,
+      ),
     );
     vi.restoreAllMocks();
   }
@@ -156,13 +182,14 @@ test("the upstream gets its own key, and the caller never sees a rejection of it
 
   const json = { "content-type": "application/json", connection: "close" };
   assert.deepEqual(
-    received.map((one) => one.headers),
+    received.map((forwarded) => forwarded.headers),
     [
       { ...json, authorization: "Bearer secret" },
       { ...json, "x-api-key": "secret", "anthropic-version": "2023-06-01" },
     ],
   );
 
+  // From now on, the upstream rejects the key, and repeats it in its answer.
   model
     .removeAllListeners("request")
     .on("request", (_, response) => response.writeHead(401).end("secret"));
@@ -177,7 +204,7 @@ test("the upstream gets its own key, and the caller never sees a rejection of it
 test("a user cannot hold any number of uploads open", async (context) => {
   const { url, gateway } = await start(context);
   const uploads = [];
-  for (let open = 0; open < 16; open += 1) {
+  for (let open = 0; open < MAX_OPEN_REQUESTS; open += 1) {
     uploads.push(request(`${url}/v1/${CHAT}`, { method: "POST", headers }).on("error", () => {}));
     uploads[open]!.write("{");
     await once(gateway, "request");
@@ -197,6 +224,7 @@ test("JSON that is nested too deeply is the caller's fault", async (context) => 
 
 test("rejected requests cannot keep the gateway parsing", async (context) => {
   const { url } = await start(context, {}, manualClock());
+  // A user may have 500,000 JSON values parsed at once, and each comma counts as one. Two such bodies exceed that.
   const statusOf = async () => (await post(url, CHAT, { unknown: ",".repeat(300_000) })).status;
 
   assert.equal(await statusOf(), 400);
@@ -223,6 +251,7 @@ test("wrong settings are named", () => {
     assert.throws(read, line);
 });
 
+/** Starts the gateway as a process on a Redis of its own, and reads its URL from its first output. */
 async function startProcess(context: TestContext) {
   const redis = await startRedis();
   const args = ["--conditions=@tidegate/source", "examples/ai-gateway/server.ts", "0"];
@@ -240,6 +269,7 @@ test("after SIGTERM, running calls end and are settled in Redis", {
 }, async (context) => {
   const { redis, child, url } = await startProcess(context);
   const stream = (input: string) => post(url, "responses", { stream: true, input });
+  // These inputs tell the stand-in model to stall, and to answer slowly.
   const [stalled, running] = [await stream("#stall"), await stream("#pace=30")];
 
   const exited = once(child, "exit");

@@ -1,4 +1,6 @@
-// The demo with a real Redis: the limit, the faults, the answers, and no process or connection left behind.
+// Runs examples/demo as a process, and reads its output. Its nodes first race for one limit of 100, and then send
+// traffic while Redis fails and recovers twice. The demo kills and freezes a redis-server of its own. With --redis, it
+// leaves the server alone, and causes the faults in a proxy. Either way it must leave nothing running.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -10,8 +12,9 @@ const REDIS_SERVER = process.env.TIDEGATE_REDIS_SERVER;
 const environment: Record<string, string> =
   REDIS_SERVER === undefined ? {} : { TIDEGATE_REDIS_SERVER: REDIS_SERVER };
 
-function lives(pid: string): boolean {
+function isRunning(pid: string): boolean {
   try {
+    // The signal 0 only tests whether the process exists.
     process.kill(Number(pid), 0);
     return true;
   } catch {
@@ -40,32 +43,49 @@ const PHASES = [
   /All [\d,]+ checks got an answer\. The slowest took /,
 ];
 
+/** The output with a redis-server of the demo's own. A line with "*" is an event, and one with seconds a table row. */
+const OUTPUT_WITH_OWN_SERVER = [
+  /3 nodes share a Redis that will fail: redis-server on port \d+, process \d+\./,
+  /If each node counts alone: +100 \+ 100 \+ 100 = 300 allowed\n/,
+  /With the count in Redis: +\d+ \+ \d+ \+ \d+ = 100 allowed: exactly the limit\n/,
+  / 1 s up /,
+  /\* kill -9 \d+: Redis and its counts are gone/,
+  / \d s killed .*fail-open.*fail-closed.*fallback.*fallback/,
+  /\* Redis runs again, without data, as process \d+/,
+  /\* Redis decides again, .* after it came back\./,
+  /\* kill -STOP \d+/,
+  / \d s frozen /,
+  /\* kill -CONT \d+/,
+  ...PHASES,
+  /The redis-server, process \d+, has ended\./,
+];
+
+const OUTPUT_WITH_PROXY = [
+  /2 nodes share a Redis that will fail: redis:\/\/\*\*\*@127\.0\.0\.1:\d+\/3, through a proxy/,
+  /\* All connections to Redis are closed, and new ones are refused/,
+  / \d s cut off .*fail-open.*fail-closed.*fallback.*fallback/,
+  /\* Redis accepts connections again/,
+  /\* The proxy stops forwarding data/,
+  / \d s stalled /,
+  /\* The proxy forwards data again/,
+  ...PHASES,
+  /The proxy is closed\. Redis keeps running\.\n$/,
+];
+
+const NO_EXPIRY = -1;
+
 describe("demo", { skip: withoutRedis, concurrent: true }, () => {
   test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", {
     tags: "long",
   }, async () => {
     const { code, stdout, stderr } = await startDemo(["--seconds", "8"], environment).ended;
     assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
-    assertInOrder(stdout, [
-      /3 nodes share a Redis that will fail: redis-server on port \d+, process \d+\./,
-      /If each node counts alone: +100 \+ 100 \+ 100 = 300 allowed\n/,
-      /With the count in Redis: +\d+ \+ \d+ \+ \d+ = 100 allowed: exactly the limit\n/,
-      / 1 s up /,
-      /\* kill -9 \d+: Redis and its counts are gone/,
-      / \d s killed .*fail-open.*fail-closed.*fallback.*fallback/,
-      /\* Redis runs again, without data, as process \d+/,
-      /\* Redis decides again, .* after it came back\./,
-      /\* kill -STOP \d+/,
-      / \d s frozen /,
-      /\* kill -CONT \d+/,
-      ...PHASES,
-      /The redis-server, process \d+, has ended\./,
-    ]);
+    assertInOrder(stdout, OUTPUT_WITH_OWN_SERVER);
 
-    assert.ok(!stdout.includes("\u001b"), "no colours, and one line below the other");
+    assert.ok(!stdout.includes("\u001b"), "output to a pipe has no escape sequences");
     const pids = new Set([...stdout.matchAll(/process (\d+)/g)].map(([, pid]) => pid!));
     assert.equal(pids.size, 2, "one killed, one started after it");
-    for (const pid of pids) assert.equal(lives(pid), false, pid);
+    for (const pid of pids) assert.equal(isRunning(pid), false, pid);
   });
 
   test("Ctrl-C stops the demo and its redis-server", async () => {
@@ -75,7 +95,7 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
       assert.ok(match, running.stdout() + running.stderr());
       return match[1]!;
     });
-    assert.equal(lives(pid), true);
+    assert.equal(isRunning(pid), true);
 
     running.child.kill("SIGINT");
     const { code, stdout, stderr } = await running.ended;
@@ -83,7 +103,7 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
     assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     assert.match(stdout, /One node uses/);
     assert.match(stdout, /Answers per second:[\s\S]*The redis-server, process \d+, has ended\.\n$/);
-    assert.equal(lives(pid), false);
+    assert.equal(isRunning(pid), false);
   });
 
   test("with --redis, cuts the connections and keeps the Redis running", {
@@ -93,32 +113,24 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
     context.onTestFinished(() => redis.stop());
     await redis.client.config("SET", "requirepass", "p@ss");
     await redis.client.auth("p@ss");
+    // The URL has a password that needs escaping, and selects the database 3.
     const url = redis.url.replace("//", "//:p%40ss@");
     const args = ["--seconds", "8", "--nodes", "2", "--redis", `${url}/3`];
 
     const { code, stdout, stderr } = await startDemo(args).ended;
     assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     assert.ok(!stdout.includes("p%40ss") && !stdout.includes("p@ss"));
-    assertInOrder(stdout, [
-      /2 nodes share a Redis that will fail: redis:\/\/\*\*\*@127\.0\.0\.1:\d+\/3, through a proxy/,
-      /\* All connections to Redis are closed, and new ones are refused/,
-      / \d s cut off .*fail-open.*fail-closed.*fallback.*fallback/,
-      /\* Redis accepts connections again/,
-      /\* The proxy stops forwarding data/,
-      / \d s stalled /,
-      /\* The proxy forwards data again/,
-      ...PHASES,
-      /The proxy is closed\. Redis keeps running\.\n$/,
-    ]);
+    assertInOrder(stdout, OUTPUT_WITH_PROXY);
 
     assert.equal(await redis.client.ping(), "PONG");
     await redis.client.select(3);
     const keys = await redis.client.keys("*");
     assert.ok(keys.length > 0, "it counted there");
-    for (const key of keys) assert.notEqual(await redis.client.pttl(key), -1, key);
+    for (const key of keys) assert.notEqual(await redis.client.pttl(key), NO_EXPIRY, key);
   });
 });
 
+/** Wrong ways to start the demo, and their errors. The PATH has no redis-server, and "hunter2" is a password. */
 const REJECTED: {
   name: string;
   args?: string[];

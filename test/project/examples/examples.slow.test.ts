@@ -1,4 +1,5 @@
-// Runs each example as a process of its own, as users do, and checks its output.
+// Runs examples of examples/ as processes of their own, as users do. Those that end by themselves are judged by their
+// output. Those that serve HTTP print a curl command, from which the test reads their address.
 
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -9,9 +10,11 @@ import { type TestContext, test } from "vitest";
 
 interface Started {
   readonly child: ChildProcess;
-  /** The output so far. */
-  readonly said: () => { readonly stdout: string; readonly stderr: string };
+  /** Grows while the example runs. */
+  readonly output: { readonly stdout: string; readonly stderr: string };
 }
+
+const ANY_FREE_PORT = "0";
 
 function start(context: TestContext, name: string, ...args: readonly string[]): Started {
   const file = fileURLToPath(new URL(`../../../examples/${name}.ts`, import.meta.url));
@@ -19,20 +22,29 @@ function start(context: TestContext, name: string, ...args: readonly string[]): 
   context.onTestFinished(() => {
     child.kill("SIGKILL");
   });
-  const said = { stdout: "", stderr: "" };
+
+  const output = { stdout: "", stderr: "" };
   for (const stream of ["stdout", "stderr"] as const) {
     child[stream].setEncoding("utf8").on("data", (text: string) => {
-      said[stream] += text;
+      output[stream] += text;
     });
   }
-  return { child, said: () => said };
+  return { child, output };
+}
+
+function untilPrinted({ output }: Started, pattern: RegExp) {
+  return eventually(() => {
+    const match = pattern.exec(output.stdout);
+    assert.ok(match !== null, output.stderr);
+    return match;
+  });
 }
 
 /** Runs an example to its end, and returns its lines of output. */
-async function run(context: TestContext, name: string): Promise<readonly string[]> {
-  const { child, said } = start(context, `${name}/main`);
+async function runToEnd(context: TestContext, name: string): Promise<readonly string[]> {
+  const { child, output } = start(context, `${name}/main`);
   const [code] = await once(child, "close");
-  const { stdout, stderr } = said();
+  const { stdout, stderr } = output;
   assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
   return stdout.trimEnd().split("\n");
 }
@@ -40,28 +52,33 @@ async function run(context: TestContext, name: string): Promise<readonly string[
 test("cluster: four processes share one exact limit through a Unix socket", {
   tags: "long",
 }, async (context) => {
-  assert.deepEqual(await run(context, "cluster-workers"), [
+  // The limit is 150.
+  assert.deepEqual(await runToEnd(context, "cluster-workers"), [
     "4 workers made 400 requests; 150 were allowed",
   ]);
 });
 
 test("gossip: three limiters in one process share their counts", async (context) => {
-  assert.deepEqual(await run(context, "custom-transport"), [
+  // The limit is 30.
+  assert.deepEqual(await runToEnd(context, "custom-transport"), [
     "a received three requests; 27 units are left on every node",
     "b received three requests; 24 units are left on every node",
     "c received three requests; 21 units are left on every node",
   ]);
 });
 
+/** Reads the line of a configuration: how many times the limit it allowed, and how often it called Redis. */
+function parseFigures(line: string) {
+  const found = /^(\w+) +allows (\d\.\d{3}) times .* calls Redis (\d\.\d\d) times/.exec(line);
+  assert.ok(found !== null, line);
+  return { name: found[1]!, timesLimit: Number(found[2]), redisCalls: Number(found[3]) };
+}
+
 test("simulation: prints a line for each configuration, and no broken promise", {
   tags: "long",
 }, async (context) => {
-  const lines = await run(context, "simulation");
-  const figures = lines.slice(lines.indexOf("") + 1).map((line) => {
-    const found = /^(\w+) +allows (\d\.\d{3}) times .* calls Redis (\d\.\d\d) times/.exec(line);
-    assert.ok(found !== null, line);
-    return { name: found[1]!, timesLimit: Number(found[2]), redisCalls: Number(found[3]) };
-  });
+  const lines = await runToEnd(context, "simulation");
+  const figures = lines.slice(lines.indexOf("") + 1).map(parseFigures);
 
   assert.deepEqual(
     figures.map(({ name }) => name),
@@ -81,18 +98,8 @@ test("simulation: prints a line for each configuration, and no broken promise", 
   assert.ok(hybrid!.redisCalls < deny!.redisCalls / 2, "credit needs few calls");
 });
 
-test("express: responds with the tightest limit, and limits logins, mails and exports", async (context) => {
-  const { said } = start(context, "express/main", "0");
-  const url = await eventually(() => {
-    const found = /curl -i (http:\/\/127\.0\.0\.1:\d+)\/\n/.exec(said().stdout);
-    assert.ok(found !== null, said().stderr);
-    return found[1]!;
-  });
-
-  const answer = await fetch(url);
-  assert.equal(answer.status, 200);
-  assert.deepEqual(await answer.json(), { hello: "world", remaining: 9 });
-
+/** An account may log in three times a minute. */
+async function assertFourthLoginIsDenied(url: string): Promise<void> {
   const statuses: number[] = [];
   for (let turn = 0; turn < 4; turn += 1) {
     const { status } = await fetch(`${url}/login`, {
@@ -103,35 +110,49 @@ test("express: responds with the tightest limit, and limits logins, mails and ex
     statuses.push(status);
   }
   assert.deepEqual(statuses, [200, 200, 200, 429]);
+}
 
+/** Mails leave at one a second, and two exports may run at once. */
+async function assertMailsWaitAndThirdExportIsDenied(url: string): Promise<void> {
   const exporting = [1, 2, 3].map(() => fetch(`${url}/export`));
   const startMs = performance.now();
   const mails = await Promise.all([1, 2].map(() => fetch(`${url}/mail`, { method: "POST" })));
   assert.ok(mails.every(({ ok }) => ok));
   assert.ok(performance.now() - startMs > 900, "the second mail waits for its turn");
+
   const exported = await Promise.all(exporting);
   await Promise.all(exported.map(({ body }) => body?.cancel()));
   assert.deepEqual(exported.map(({ status }) => status).sort(), [200, 200, 429]);
+}
+
+test("express: responds with the tightest limit, and limits logins, mails and exports", async (context) => {
+  const example = start(context, "express/main", ANY_FREE_PORT);
+  const url = (await untilPrinted(example, /curl -i (http:\/\/127\.0\.0\.1:\d+)\/\n/))[1]!;
+
+  // Of a burst of 10 and 1,000 an hour, the burst has less left.
+  const answer = await fetch(url);
+  assert.equal(answer.status, 200);
+  assert.deepEqual(await answer.json(), { hello: "world", remaining: 9 });
+
+  await assertFourthLoginIsDenied(url);
+  await assertMailsWaitAndThirdExportIsDenied(url);
 });
 
 test("ai-gateway: streams the call that it prints, and denies a second one meanwhile", async (context) => {
-  const { said } = start(context, "ai-gateway/server", "0");
-  const [, url, key, body] = await eventually(() => {
-    const found = /curl -iN (\S+) -H "x-api-key: (\S+)" -d '(.+)'/.exec(said().stdout);
-    assert.ok(found !== null, said().stderr);
-    return found;
-  });
+  const example = start(context, "ai-gateway/server", ANY_FREE_PORT);
+  const curlCommand = /curl -iN (\S+) -H "x-api-key: (\S+)" -d '(.+)'/;
+  const [, url, key, body] = await untilPrinted(example, curlCommand);
   const call = (apiKey: string, to = url!) =>
     fetch(to, { method: "POST", headers: { "x-api-key": apiKey }, body: body! });
 
-  const first = await call(key!);
-  const second = await call(key!);
+  const streaming = await call(key!);
+  const meanwhile = await call(key!);
   const unknownKey = await call("unknown");
   const unknownPath = await call(key!, new URL("/v1/batches", url).href);
-  await first.body?.cancel();
+  await streaming.body?.cancel();
 
-  assert.equal(first.status, 200);
-  assert.equal(second.status, 429);
+  assert.equal(streaming.status, 200);
+  assert.equal(meanwhile.status, 429);
   assert.equal(unknownKey.status, 401);
   assert.equal(unknownPath.status, 404);
 });

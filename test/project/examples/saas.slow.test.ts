@@ -1,4 +1,6 @@
-// The small SaaS of docs/recipes/plans.md: on a manual clock without a store, and as a process on a real Redis.
+// Tests examples/saas, the small shop of docs/recipes/plans.md. Its free plan has 100 requests a month, and its pro
+// plan 100,000 and three exports. Any other export costs a credit. A mail is sent at 80 % and at 100 % of the requests.
+// Most tests run in memory, on a manual clock that starts an hour before April. The last two start it as a process.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -13,23 +15,42 @@ import { type Customer, createSaas } from "../../../examples/saas/app.ts";
 
 const SERVER = fileURLToPath(new URL("../../../examples/saas/server.ts", import.meta.url));
 
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const YEAR_MS = 365 * 24 * HOUR_MS;
+const LAST_HOUR_OF_MARCH = new Date("2026-03-31T23:00:00Z");
+
+const FREE_REQUESTS = 100;
+const PRO_EXPORTS = 3;
+const ADAS_CREDITS = 2;
+
 /** Returns the calls of a customer. */
 function visit(url: string, token: string) {
   const call = (path: string, method = "GET") =>
     fetch(url + path, { method, headers: { authorization: `Bearer ${token}` } });
-  const page = async () => (await (await call("/")).text()).replaceAll(/<.*?>/g, "");
-  /** Makes some calls, and returns how many were allowed. */
-  async function allowed(times: number, path = "/api/forecast", method?: string) {
-    let count = 0;
-    for (let time = 0; time < times; time += 1) count += Number((await call(path, method)).ok);
-    return count;
+
+  async function countAllowed(times: number, send: () => Promise<Response>) {
+    let allowed = 0;
+    for (let time = 0; time < times; time += 1) {
+      if ((await send()).ok) allowed += 1;
+    }
+    return allowed;
   }
-  return { call, page, allowed };
+
+  return {
+    call,
+    /** Returns the text of the usage page, without its tags. */
+    page: async () => (await (await call("/")).text()).replaceAll(/<.*?>/g, ""),
+    /** These two make some calls in turn, and return how many were allowed. */
+    sendRequests: (times: number) => countAllowed(times, () => call("/api/forecast")),
+    sendExports: (times: number) => countAllowed(times, () => call("/exports", "POST")),
+  };
 }
 
-async function open(context: TestContext) {
-  const clock = manualClock(new Date("2026-03-31T23:00:00Z"));
-  const ada: Customer = { id: "ada", token: "a", plan: "free", credits: 2 };
+/** Starts the shop in this process, and visits it as Ada, who is on the free plan. */
+async function openShop(context: TestContext) {
+  const clock = manualClock(LAST_HOUR_OF_MARCH);
+  const ada: Customer = { id: "ada", token: "a", plan: "free", credits: ADAS_CREDITS };
   const mails: string[] = [];
   const saas = createSaas({
     customers: [ada, { id: "grace", token: "g", plan: "pro", credits: 1 }],
@@ -42,67 +63,71 @@ async function open(context: TestContext) {
   });
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return { ...saas, ...visit(url, "a"), url, clock, ada, mails };
+  return { ...saas, ...visit(url, ada.token), url, clock, ada, mails };
 }
 
 test("a month: two mails, an upgrade, and the total in the next month", async (context) => {
-  const { allowed, page, clock, ada, mails, lastMonth } = await open(context);
+  const { sendRequests, page, clock, ada, mails, lastMonth } = await openShop(context);
 
-  assert.equal(await allowed(90), 90);
-  clock.advanceMs(60_000);
-  assert.equal(await allowed(15), 10);
+  // The minute refills the limit on bursts, so that only the month's quota denies.
+  assert.equal(await sendRequests(90), 90);
+  clock.advanceMs(MINUTE_MS);
+  assert.equal(await sendRequests(15), FREE_REQUESTS - 90);
   assert.deepEqual(mails, [
     "ada: You have used 80 of 100 requests.",
     "ada: You have used 100 of 100 requests.",
   ]);
 
   ada.plan = "pro";
-  assert.equal(await allowed(1), 1);
+  assert.equal(await sendRequests(1), 1);
   assert.match(await page(), /101 of 100,000 used in the period from March 1, 2026/);
 
-  clock.advanceMs(3_600_000);
+  clock.advanceMs(HOUR_MS); // April begins.
   assert.match(await page(), /\s0 of 100,000 .*renews on May 1, 2026. Last month: 101/s);
   assert.deepEqual(Object.fromEntries(await lastMonth()), { ada: 101, grace: 0 });
 });
 
 test("a subscription begins its own period, and the page shows when requests are possible again", async (context) => {
-  const { allowed, page, ada } = await open(context);
-  await allowed(100);
+  const { sendRequests, page, ada } = await openShop(context);
+  await sendRequests(FREE_REQUESTS);
   assert.match(await page(), /possible on Wed, 01 Apr 2026 00:00:00/);
 
+  // April has no 31st, so the period ends on its last day.
   Object.assign(ada, { plan: "pro", billingDay: 31 });
   assert.match(await page(), /100 of 100,000 .*renews on April 30/s);
 });
 
 test("exports spend the month's allowance first and credits second, also in parallel", async (context) => {
-  const { allowed, call, page, clock, ada } = await open(context);
+  const { sendExports, call, page, clock, ada } = await openShop(context);
   ada.plan = "pro";
 
-  assert.equal(await allowed(2, "/exports", "POST"), 2);
+  // The page shows the credits, which these exports leave alone.
+  assert.equal(await sendExports(2), 2);
   assert.match(await page(), /2 left, 0 used/);
 
   const responses = await Promise.all(Array.from({ length: 8 }, () => call("/exports", "POST")));
-  assert.equal(responses.filter(({ ok }) => ok).length, 3);
+  assert.equal(responses.filter(({ ok }) => ok).length, PRO_EXPORTS - 2 + ADAS_CREDITS);
 
-  clock.advanceMs(3_600_000);
-  assert.equal(await allowed(5, "/exports", "POST"), 3);
+  clock.advanceMs(HOUR_MS); // April begins.
+  assert.equal(await sendExports(5), PRO_EXPORTS);
   assert.match(await page(), /0 left, 2 used/);
 });
 
 test("credits never refill, and a purchase adds to them", async (context) => {
-  const { allowed, call, page, clock } = await open(context);
-  assert.equal(await allowed(3, "/exports", "POST"), 2);
+  const { sendExports, call, page, clock } = await openShop(context);
+  assert.equal(await sendExports(3), ADAS_CREDITS);
 
-  clock.advanceMs(10 * 365 * 86_400_000);
-  assert.equal(await allowed(1, "/exports", "POST"), 0);
+  clock.advanceMs(10 * YEAR_MS);
+  assert.equal(await sendExports(1), 0);
 
+  // A purchase brings 10 credits, so Ada has received 12.
   await call("/credits", "POST");
-  assert.equal(await allowed(1, "/exports", "POST"), 1);
+  assert.equal(await sendExports(1), 1);
   assert.match(await page(), /9 left, 3 used/);
 });
 
 test("the customer comes from the login, and from no other header", async (context) => {
-  const { url } = await open(context);
+  const { url } = await openShop(context);
   assert.equal((await fetch(url, { headers: { "x-customer": "ada" } })).status, 401);
 
   const login = await fetch(`${url}/login/g`, { redirect: "manual" });

@@ -1,4 +1,5 @@
-// The published packages work for their users: all are packed, installed in an empty directory, and used from there.
+// Checks that the published packages work for their users. All are packed and installed once, in an empty project
+// called the consumer. The programs that the tests run there by name, such as bundle.mjs, are copied from ./consumer.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -16,38 +17,55 @@ import {
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
-import { beforeAll, test } from "vitest";
+import { beforeAll, type TestContext, test } from "vitest";
 import { linkProblems } from "../../tidy/document-rules.ts";
 import { upgradeAndRollBack } from "./upgrade.ts";
 
-const run = promisify(execFile);
+const exec = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const fixtures = join(root, "test", "project", "package", "consumer");
 const consumer = temporaryFolder("package");
 /** Only this test uses them, so they are no packages of the repository. */
 const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
+/** The most files in a tarball, by the folder of its package. */
 const MAX_FILES: Record<string, number> = { tidegate: 450, server: 300 };
+const DEFAULT_MAX_FILES = 20;
+const REQUIRED_FILES = ["LICENSE", "README.md", "package.json", "dist/index.js", "dist/index.d.ts"];
+const TSC = join(root, "node_modules", "typescript", "bin", "tsc");
+const INSTALLED_COMMAND = join(consumer, "node_modules/tidegate-server/bin/tidegate.js");
 let tarballs: Map<string, string>;
 
 /** Runs a program in the consumer's directory, with `extra` environment variables. */
-function installedRun(file: string, args: readonly string[], extra: Record<string, string> = {}) {
-  return run(file, args, { cwd: consumer, env: { ...env, ...extra } });
+function runInConsumer(file: string, args: readonly string[], extra: Record<string, string> = {}) {
+  return exec(file, args, { cwd: consumer, env: { ...env, ...extra } });
+}
+
+function runNode(args: readonly string[], extra: Record<string, string> = {}) {
+  return runInConsumer(process.execPath, args, extra);
+}
+
+/** Starts the installed service for the length of a test. */
+async function startInstalledService(t: TestContext, yaml: string) {
+  const service = await startTidegate(yaml, undefined, INSTALLED_COMMAND);
+  t.onTestFinished(() => service.stop());
+  return service;
 }
 
 beforeAll(async () => {
   tarballs = await packPackages(consumer);
   const manifest = { name: "consumer", version: "1.0.0", private: true, type: "module" };
   writeFileSync(join(consumer, "package.json"), JSON.stringify(manifest));
+
   const versions = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).devDependencies;
-  const beside = ["express", "ioredis", "@types/express", "@types/node"];
-  const packages = [...beside.map((name) => `${name}@${versions[name]}`), ...BUNDLERS];
+  const peersAndTypes = ["express", "ioredis", "@types/express", "@types/node"];
+  const packages = [...peersAndTypes.map((name) => `${name}@${versions[name]}`), ...BUNDLERS];
   const quiet = ["--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
-  await installedRun("npm", ["install", ...quiet, ...tarballs.values(), ...packages]);
+  await runInConsumer("npm", ["install", ...quiet, ...tarballs.values(), ...packages]);
   cpSync(fixtures, consumer, { recursive: true });
 });
 
 async function filesIn(tarball: string): Promise<string[]> {
-  const { stdout } = await run("tar", ["-tzf", tarball]);
+  const { stdout } = await exec("tar", ["-tzf", tarball]);
   return stdout
     .trim()
     .split("\n")
@@ -57,33 +75,26 @@ async function filesIn(tarball: string): Promise<string[]> {
 for (const name of PACKAGE_NAMES) {
   test(`packages/${name}: the tarball holds licence, readme and build in few files, and no tests`, async () => {
     const files = await filesIn(tarballs.get(name)!);
-    for (const file of [
-      "LICENSE",
-      "README.md",
-      "package.json",
-      "dist/index.js",
-      "dist/index.d.ts",
-    ]) {
-      assert.ok(files.includes(file), file);
-    }
+    for (const file of REQUIRED_FILES) assert.ok(files.includes(file), file);
+
     const forDevelopment = /(^|\/)(test|tests|node_modules)\/|\.test\.|tsconfig|\.tgz$/;
     const strays = files.filter((file) => forDevelopment.test(file));
     assert.deepEqual(strays, []);
-    assert.ok(files.length <= (MAX_FILES[name] ?? 20), `${files.length} files`);
+    assert.ok(files.length <= (MAX_FILES[name] ?? DEFAULT_MAX_FILES), `${files.length} files`);
   });
 
   test(`packages/${name}: publint and are-the-types-wrong find nothing`, async () => {
     const tarball = tarballs.get(name)!;
     const publint = join(root, "node_modules", ".bin", "publint");
     const attw = join(root, "node_modules", ".bin", "attw");
-    await run(publint, ["run", tarball, "--strict"], { env });
+    await exec(publint, ["run", tarball, "--strict"], { env });
 
-    const isData = /\.proto$/;
+    // A proto file has no types to check, and only a package with `main` has a CommonJS build.
     const manifest = JSON.parse(readFileSync(join(root, "packages", name, "package.json"), "utf8"));
-    const files = Object.keys(manifest.exports).filter((subpath) => isData.test(subpath));
-    const excluded = files.length === 0 ? [] : ["--exclude-entrypoints", ...files];
+    const protos = Object.keys(manifest.exports).filter((subpath) => subpath.endsWith(".proto"));
+    const excluded = protos.length === 0 ? [] : ["--exclude-entrypoints", ...protos];
     const profile = manifest.main === undefined ? "esm-only" : "strict";
-    await run(attw, [tarball, "--profile", profile, "--no-color", "--no-emoji", ...excluded], {
+    await exec(attw, [tarball, "--profile", profile, "--no-color", "--no-emoji", ...excluded], {
       env,
     });
   });
@@ -110,15 +121,17 @@ test("the links of the installed READMEs and pages lead to installed files", () 
   }
 });
 
-test("an error names the function and the line that threw it, and editors get the docstrings", async () => {
+test("an error names the function and the line that threw it", async () => {
   const program = `import { createLimiter } from "tidegate";
     try { createLimiter({ policies: {} }); } catch (error) { console.log(error.stack); }`;
-  const { stdout } = await installedRun(process.execPath, ["-e", program]);
+  const { stdout } = await runNode(["-e", program]);
   const [, file, line] = /at readSettings \((file:.*):(\d+):\d+\)/.exec(stdout)!;
   const code = readFileSync(new URL(file!), "utf8").split("\n")[Number(line) - 1]!;
   assert.match(code, /throw optionError\("policies"/);
   assert.ok(code.length < 300, "the code is not minified");
+});
 
+test("the declarations of both builds have the docstrings", () => {
   for (const folder of ["dist", "dist/cjs"]) {
     const types = globSync(`${consumer}/node_modules/tidegate/${folder}/{,chunks/}*.d.ts`);
     const text = types.map((path) => readFileSync(path, "utf8")).join();
@@ -130,7 +143,7 @@ test("every entry point can be imported in plain Node and works", async (t) => {
   const redis = withoutRedis === false ? await startRedis() : undefined;
   t.onTestFinished(() => redis?.stop());
   const extra = redis === undefined ? {} : { REDIS_URL: redis.url };
-  const { stdout } = await installedRun(process.execPath, ["use-entry-points.mjs"], extra);
+  const { stdout } = await runNode(["use-entry-points.mjs"], extra);
 
   const used = [
     "tidegate",
@@ -153,10 +166,9 @@ for (const { resolution, module } of [
   { resolution: "bundler", module: "esnext" },
 ]) {
   test(`a consumer type-checks with moduleResolution ${resolution}`, async () => {
-    const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
     const options = ["--noEmit", "--strict", "--target", "es2024", "--types", "node"];
     const args = [...options, "--module", module, "--moduleResolution", resolution];
-    const check = (file: string) => installedRun(process.execPath, [tsc, ...args, file]);
+    const check = (file: string) => runNode([TSC, ...args, file]);
 
     await check("use-types.ts");
     await assert.rejects(check("misuse-types.ts"), (error: Error & { stdout: string }) => {
@@ -169,52 +181,46 @@ for (const { resolution, module } of [
 }
 
 test("TypeScript compiles to CommonJS, which runs with and without require() of ES modules", async () => {
-  const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
   for (const module of ["node16", "commonjs"]) {
-    await installedRun(process.execPath, [
-      tsc,
-      "--strict",
-      "--types",
-      "node",
-      "--module",
-      module,
-      "common.cts",
-    ]);
+    await runNode([TSC, "--strict", "--types", "node", "--module", module, "common.cts"]);
   }
 
   for (const flags of [[], ["--no-experimental-require-module"]]) {
-    const { stdout } = await installedRun(process.execPath, [...flags, "common.cjs"]);
+    const { stdout } = await runNode([...flags, "common.cjs"]);
     assert.equal(stdout, "true false\n");
   }
 
+  // Where Node can require() an ES module, both ways must load the same copy.
   const compare =
     'import("tidegate").then((esm) => console.log(esm.burst === require("tidegate").burst))';
-  assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
+  assert.equal((await runNode(["-e", compare])).stdout, "true\n");
 });
 
 test("a limiter in memory bundles for any platform, without credit and resilience", async () => {
-  const { stdout } = await installedRun(process.execPath, ["bundle-files.mjs"]);
+  const { stdout } = await runNode(["bundle-files.mjs"]);
   const files = JSON.parse(stdout);
   assert.ok(files.includes("src/create-limiter.ts"));
   assert.doesNotMatch(files.join(), /\/(hybrid|central|gossip|redis|rows|sql)\//);
 });
 
-test("trap 30: an application bundled into one file starts with Redis", {
+test("an application bundled into one file starts with Redis", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
-  const alone = temporaryFolder("bundle");
+  const bare = temporaryFolder("bundle");
   t.onTestFinished(() => redis.stop());
-  await installedRun(process.execPath, ["bundle.mjs", alone]);
-  const files = [`${alone}/esbuild.cjs`, `${alone}/esbuild.mjs`, "rollup.cjs", "rollup.mjs"];
+  await runNode(["bundle.mjs", bare]);
+
+  // The bundles of esbuild run in a folder without node_modules.
+  const files = [`${bare}/esbuild.cjs`, `${bare}/esbuild.mjs`, "rollup.cjs", "rollup.mjs"];
   for (const file of files) {
-    const { stdout } = await installedRun(process.execPath, [file], { REDIS_URL: redis.url });
+    const { stdout } = await runNode([file], { REDIS_URL: redis.url });
     assert.equal(stdout, "store allows, store denies\n", file);
   }
 });
 
 test("the tidegate command runs from an installed package", async () => {
-  const npx = (...args: string[]) => installedRun("npx", ["--no-install", "tidegate", ...args]);
+  const npx = (...args: string[]) => runInConsumer("npx", ["--no-install", "tidegate", ...args]);
   const { version } = JSON.parse(readFileSync(join(root, "packages/server/package.json"), "utf8"));
   assert.ok((await npx("--version")).stdout.trim().endsWith(version));
   await npx("config", "check", "node_modules/tidegate-server/tidegate.example.yaml");
@@ -232,9 +238,7 @@ test("the tidegate command runs from an installed package", async () => {
 
 test("an installed package serves the dashboard", async (t) => {
   const yaml = "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }";
-  const command = join(consumer, "node_modules/tidegate-server/bin/tidegate.js");
-  const service = await startTidegate(yaml, undefined, command);
-  t.onTestFinished(() => service.stop());
+  const service = await startInstalledService(t, yaml);
   await assertServesDashboard(service.adminPort);
 });
 
@@ -243,9 +247,7 @@ test("an installed package loads an overridesFile in its worker thread", async (
   writeFileSync(csv, "key,plan\nann,pro\n");
   const limits = (limit: number) => `[{ algorithm: fixed-window, limit: ${limit}, window: 1s }]`;
   const yaml = `policies: { api: { limits: ${limits(1)}, plans: { pro: ${limits(9)} }, overridesFile: ${csv} } }`;
-  const command = join(consumer, "node_modules/tidegate-server/bin/tidegate.js");
-  const service = await startTidegate(yaml, undefined, command);
-  t.onTestFinished(() => service.stop());
+  const service = await startInstalledService(t, yaml);
 
   const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/check`, {
     method: "POST",
@@ -282,10 +284,10 @@ function licenceOf(name: string, text: string): string {
 test("the tidegate command runs from an unpacked package beside its dependencies", async () => {
   const unpacked = join(consumer, "unpacked");
   mkdirSync(unpacked);
-  await run("tar", ["-xzf", tarballs.get("server")!, "-C", unpacked]);
+  await exec("tar", ["-xzf", tarballs.get("server")!, "-C", unpacked]);
   const command = join(unpacked, "package", "bin", "tidegate.js");
   const example = join(unpacked, "package", "tidegate.example.yaml");
-  const { stdout } = await installedRun(process.execPath, [command, "config", "check", example]);
+  const { stdout } = await runNode([command, "config", "check", example]);
 
   assert.match(stdout, /tidegate\.example\.yaml/);
 });

@@ -1,4 +1,6 @@
-// Rolling upgrade and rollback of two services on one Redis, under traffic.
+// Upgrades two services on one Redis and rolls them back, one at a time and under traffic. Clients check two keys under
+// a central and a hybrid policy. The key "limited" is used up before the upgrade, and must stay denied. The key "busy"
+// must always be allowed, and in the end its count must equal the number of its requests.
 
 import assert from "node:assert/strict";
 import { request } from "node:http";
@@ -12,6 +14,7 @@ import { startTidegate, type TidegateProcess } from "tidegate-test-support/tideg
 const LIMIT = 1_000_000;
 const POLICIES = ["central", "hybrid"] as const;
 const CLIENTS = 4;
+const POLL_MS = 20;
 
 const configurePolicy = (coordination: string) => `
   ${coordination}:
@@ -38,7 +41,7 @@ export async function upgradeAndRollBack(
   const yaml = configure(redis.url);
   const start = async (release: string) => {
     const command = join(release, "node_modules", "tidegate-server", "bin", "tidegate.js");
-    const service = await startTidegate(yaml, 20, command);
+    const service = await startTidegate(yaml, POLL_MS, command);
     context.onTestFinished(() => service.stop());
     return service;
   };
@@ -53,13 +56,13 @@ export async function upgradeAndRollBack(
   // Replace one service at a time: first by the next release, then by the former one again.
   for (const release of [next, former]) {
     for (const position of services.keys()) {
-      await traffic.flows();
+      await traffic.awaitMoreAnswers();
       await services[position]!.drain();
-      await traffic.flows();
+      await traffic.awaitMoreAnswers();
       services[position] = await start(release);
     }
   }
-  await traffic.flows();
+  await traffic.awaitMoreAnswers();
   const allowed = await traffic.stop();
 
   for (const policy of POLICIES) {
@@ -75,7 +78,7 @@ async function assertUnitsLeft(
 ): Promise<void> {
   const key = "busy";
 
-  // A node pays its debt in the background.
+  // Under hybrid, a node reports the units that it has allowed to Redis in the background.
   for (const service of services) {
     await eventually(async () => {
       const query = new URLSearchParams({ policy, key });
@@ -86,7 +89,7 @@ async function assertUnitsLeft(
 
   const rest = await ask(services[1]!, { policy, key, cost: left });
   assert.equal(rest.allowed, true, `${policy}: the rest of the limit can be used`);
-  // Under hybrid, the other node may still have credit.
+  // Under hybrid, the other node may still have credit, so ask the same one again.
   const over = await ask(services[policy === "hybrid" ? 1 : 0]!, { policy, key });
   assert.equal(over.allowed, false, `${policy}: nothing goes over the limit`);
 }
@@ -118,15 +121,21 @@ function startTraffic(services: readonly TidegateProcess[]) {
   let answered = 0;
   let stopped = false;
 
+  async function askWithFailover(position: number, body: object): Promise<Answer> {
+    try {
+      return await ask(services[position % 2]!, body);
+    } catch (error) {
+      const { code = "" } = error as NodeJS.ErrnoException;
+      if (!["ECONNREFUSED", "ECONNRESET"].includes(code)) throw error;
+      return ask(services[(position + 1) % 2]!, body);
+    }
+  }
+
   const client = async (position: number) => {
     for (let turn = position; !stopped; turn += 1) {
       const policy = POLICIES[turn % 2]!;
       for (const key of ["busy", "limited"]) {
-        const body = { policy, key };
-        const answer = await ask(services[position % 2]!, body).catch((error) => {
-          if (!["ECONNREFUSED", "ECONNRESET"].includes(error.code)) throw error;
-          return ask(services[(position + 1) % 2]!, body);
-        });
+        const answer = await askWithFailover(position, { policy, key });
         assert.equal(answer.allowed, key === "busy", `${policy} ${key} ${JSON.stringify(answer)}`);
         if (answer.allowed) allowed[policy] += 1;
       }
@@ -135,12 +144,12 @@ function startTraffic(services: readonly TidegateProcess[]) {
   };
 
   const clients = Promise.all(Array.from({ length: CLIENTS }, (_, position) => client(position)));
-  // Reported by stop().
+  // A client's failure is no unhandled rejection: both methods below report it.
   clients.catch(() => {});
 
   return {
-    /** Resolves after some more answers. */
-    async flows() {
+    /** Resolves after 50 more rounds of both keys. Rejects if a client has failed. */
+    async awaitMoreAnswers() {
       const enough = answered + 50;
       await Promise.race([eventually(() => assert.ok(answered >= enough)), clients]);
     },

@@ -1,4 +1,7 @@
-// Redis returns the same for a Lua program as written, and as the linker rewrites it for either stage.
+// The linker in scripts/lua rewrites Lua in two ways: it inlines the functions of a script's first stage, and defines
+// those of the second stage on first use. Neither may change what a program means. So each program here runs in a real
+// Redis as written and as linked, and the results must be equal. The programs compute nothing useful: each packs the
+// constructs of its title that a rewrite could get wrong.
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
@@ -72,7 +75,7 @@ const PROGRAMS: Record<string, Program> = {
   ],
 };
 
-/** Programs that are checked only in the second stage. */
+/** Programs whose functions cannot be inlined, so that only the second stage accepts them. */
 const SECOND_STAGE: Record<string, Program> = {
   "varargs and recursion": [
     "local function f(n, ...) if n == 0 then return select('#', ...), (...) end return f(n - 1, n, ...) end",
@@ -85,10 +88,12 @@ const SECOND_STAGE: Record<string, Program> = {
   ],
 };
 
+/** The meaning of the linker's directive `plainLimit`, as an ordinary function. */
 const PLAIN_LIMIT = `local function plainLimit(given, at, kinds)
   local kind = kinds[given[at]]()
   return kind, (kind.create(unpack(given, at + 1, at + kind.arity)))
 end`;
+/** Reads three limits from a list, in which the tag of each kind is followed by its parameters. */
 const KINDS = `
   local function one() return { arity = 2, create = function(a, b) return { b = b or a } end, add = 1 } end
   local function two() return { arity = 1, create = function(a) if a then return { b = -a } end end } end
@@ -105,7 +110,10 @@ function lua(parts: TemplateStringsArray, ...gaps: fc.Arbitrary<unknown>[]) {
   return fc.tuple(...gaps).map((texts) => String.raw(parts, ...texts));
 }
 
-/** Few names, so that they often collide. Every variable is a number. */
+/**
+ * Draws the body of a function, which may call `callee`. It has few names, so that they often collide. `x` is any
+ * expression with a number as its value. INCR reveals an expression that is evaluated twice, or out of order.
+ */
 function randomBlock(callee: string) {
   const name = fc.constantFrom("a", "b", "c");
   const place = fc.oneof(name, name, fc.constantFrom("t.a", "t[1]"));
@@ -128,6 +136,7 @@ function randomBlock(callee: string) {
   return lua`${statement} ${statement} ${statement} ${statement} return ${x}, ${x}, out, a, b, c`;
 }
 
+/** The statements may call f, which may call g, which may call swap. DEL resets the counter of INCR. */
 const randomProgram = fc.tuple(
   lua`local a, b, c, t, out = redis.call('DEL', 'n') * 0, 5, 6, { 7, a = 8 }, ''
     local function swap(a, b) return b, a end
@@ -136,14 +145,22 @@ const randomProgram = fc.tuple(
   randomBlock("f"),
 );
 
-const firstStage = (code: string): string => link({ "main.lua": code }, "main.lua").text;
+const linkAsFirstStage = (code: string): string => link({ "main.lua": code }, "main.lua").text;
 
-function secondStage([declarations, statements]: Program): string {
+/** A file belongs to the second stage if main.lua requires it inside a block. */
+function linkAsSecondStage([declarations, statements]: Program): string {
   const files = {
     "main.lua": "do local Other = require('other') return Other.run() end",
     "other.lua": `local Other = {} ${declarations}\nfunction Other.run() ${statements} end return Other`,
   };
   return link(files, "main.lua").text;
+}
+
+/** Wraps a program so that it returns the type and the text of each result. Redis would convert the values. */
+function withResultsAsText(code: string): string {
+  const show =
+    "local t = { ... } for i = 1, select('#', ...) do t[i] = type(t[i]) .. tostring(t[i]) end return t";
+  return `return (function(...) ${show} end)((function() ${code} end)())`;
 }
 
 describe("linking keeps the meaning", { skip: withoutRedis }, () => {
@@ -153,23 +170,24 @@ describe("linking keeps the meaning", { skip: withoutRedis }, () => {
   });
   afterAll(() => redis.stop());
 
-  // Redis would convert the results, so each is returned as its type and its text.
-  const show =
-    "local t = { ... } for i = 1, select('#', ...) do t[i] = type(t[i]) .. tostring(t[i]) end return t";
-  const run = (code: string) =>
-    redis.client.eval(`return (function(...) ${show} end)((function() ${code} end)())`, 0);
-  const assertSame = async (written: string, linked: string) =>
-    assert.deepEqual(await run(linked), await run(written));
-  const inSecondStage = (program: Program) => assertSame(program.join("\n"), secondStage(program));
+  const evaluate = (code: string) => redis.client.eval(withResultsAsText(code), 0);
+
+  async function assertSame(written: string, linked: string) {
+    assert.deepEqual(await evaluate(linked), await evaluate(written));
+  }
+
+  const inSecondStage = (program: Program) =>
+    assertSame(program.join("\n"), linkAsSecondStage(program));
+
   async function inBothStages(program: Program) {
-    await assertSame(program.join("\n"), firstStage(program.join("\n")));
+    await assertSame(program.join("\n"), linkAsFirstStage(program.join("\n")));
     await inSecondStage(program);
   }
 
   for (const [name, program] of Object.entries(PROGRAMS)) test(name, () => inBothStages(program));
   for (const [name, program] of Object.entries(SECOND_STAGE))
     test(name, () => inSecondStage(program));
-  test("plain limits", () => assertSame(PLAIN_LIMIT + KINDS, firstStage(KINDS)));
+  test("plain limits", () => assertSame(PLAIN_LIMIT + KINDS, linkAsFirstStage(KINDS)));
   test("random programs", () =>
     fc.assert(fc.property(randomProgram, inBothStages), { numRuns: sized(2_000, 50) }));
 });

@@ -1,4 +1,6 @@
-// The ways in which a contributor runs tests, and what is left if a run goes wrong.
+// Starts scripts/test.mjs, the script behind `npm test`, in the ways in which a contributor does, and checks its report
+// and what it leaves behind. It runs either the tests of the small package packages/schema, or a temporary project
+// whose test files are written here as strings.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -13,8 +15,11 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext, test } from "vitest";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
-/** Starts `npm test` in a folder of the repository. */
-function start(context: TestContext, folder: string, args: readonly string[]) {
+/** A process that a signal ends reports 128 plus its number, and SIGINT is 2. */
+const EXIT_BY_SIGINT = 130;
+
+/** Starts `npm test` in a folder of the repository. The `output` of the result grows while it runs. */
+function startNpmTest(context: TestContext, args: readonly string[], { folder = "." } = {}) {
   const child = spawn(process.execPath, [join(ROOT, "scripts/test.mjs"), ...args], {
     cwd: join(ROOT, folder),
     env: { ...userEnvironment, TIDEGATE_TEST_WITHOUT_REDIS: "1" },
@@ -56,7 +61,7 @@ test("watch mode runs a test again if its source changes, and ends on a signal",
     "name.mjs": 'export const name = "first run";',
     "name.test.mjs": 'import { name } from "./name.mjs"; test(name, () => {});',
   });
-  const run = start(context, ".", [...args, "--watch", "--reporter=verbose"]);
+  const run = startNpmTest(context, [...args, "--watch", "--reporter=verbose"]);
   await eventually(() => assert.match(run.output, /first run[\s\S]*Waiting for file changes/));
 
   // Many editors save by renaming a copy.
@@ -65,7 +70,7 @@ test("watch mode runs a test again if its source changes, and ends on a signal",
   await eventually(() => assert.match(run.output, /second run/));
 
   run.child.kill("SIGINT");
-  assert.equal(await run.exitCode, 130);
+  assert.equal(await run.exitCode, EXIT_BY_SIGINT);
 });
 
 test("npm test in a package runs only its tests", async (context) => {
@@ -74,7 +79,7 @@ test("npm test in a package runs only its tests", async (context) => {
     assert.equal(scripts?.test, "node ../../scripts/test.mjs", directory);
   }
 
-  const run = start(context, "packages/schema", []);
+  const run = startNpmTest(context, [], { folder: "packages/schema" });
 
   assert.equal(await run.exitCode, 0, run.output);
   assert.deepEqual([...new Set(run.output.match(/packages\/[\w-]+/g))], ["packages/schema"]);
@@ -83,7 +88,8 @@ test("npm test in a package runs only its tests", async (context) => {
 test("a path starts at the package, and coverage lists only sources", async (context) => {
   const reports = `--coverage.reportsDirectory=${temporaryFolder("coverage")}`;
 
-  const run = start(context, "packages/schema", ["--coverage", reports, "test/parse.test.ts"]);
+  const args = ["--coverage", reports, "test/parse.test.ts"];
+  const run = startNpmTest(context, args, { folder: "packages/schema" });
 
   assert.equal(await run.exitCode, 0, run.output);
   assert.match(run.output, / parse\.ts +\| +\d+/);
@@ -98,7 +104,7 @@ test("a passing run prints no warning, and does not count the tests of a longer 
       test("is slow, and needs Redis", { tags: "release", skip: false }, () => expect.unreachable());`,
   });
 
-  const run = start(context, ".", args);
+  const run = startNpmTest(context, args);
 
   assert.equal(await run.exitCode, 0, run.output);
   assert.match(run.output, /^1 passed, 0 failed$/m);
@@ -114,13 +120,30 @@ test("a lost rejection, a file that cannot load and a crash each fail, and other
     "passes.test.mjs": 'test("c", () => {});',
   });
 
-  const run = start(context, ".", args);
+  const run = startNpmTest(context, args);
 
   assert.equal(await run.exitCode, 1, run.output);
   assert.match(run.output, /Error: lost/);
   assert.match(run.output, /Error: cannot load/);
+  // The tests "a" and "c" pass. The rejection of "a" is a failure of its own.
   assert.match(run.output, /^2 passed, 3 failed$/m);
 });
+
+/** Returns a test file that starts a process, creates a folder, names both in started.json, and then runs `ending`. */
+const leakingTest = (ending: string) => `
+  import { spawn } from "node:child_process";
+  import { mkdtempSync, writeFileSync } from "node:fs";
+  import { tmpdir } from "node:os";
+  test("starts a server", async () => {
+    const started = { pid: spawn("sleep", ["600"]).pid, data: mkdtempSync(tmpdir() + "/data-") };
+    writeFileSync(import.meta.dirname + "/started.json", JSON.stringify(started));
+    ${ending}
+  });`;
+
+/** The signal 0 only tests whether a process exists. */
+function assertHasEnded(pid: number): void {
+  assert.throws(() => process.kill(pid, 0), { code: "ESRCH" });
+}
 
 describe("no server and no temporary folder is left", () => {
   const ENDINGS = [
@@ -131,18 +154,8 @@ describe("no server and no temporary folder is left", () => {
 
   for (const { name, code, isInterrupted } of ENDINGS) {
     test(name, async (context) => {
-      const { folder, args } = createProject({
-        "a.test.mjs": `
-          import { spawn } from "node:child_process";
-          import { mkdtempSync, writeFileSync } from "node:fs";
-          import { tmpdir } from "node:os";
-          test("starts a server", async () => {
-            const started = { pid: spawn("sleep", ["600"]).pid, data: mkdtempSync(tmpdir() + "/data-") };
-            writeFileSync(import.meta.dirname + "/started.json", JSON.stringify(started));
-            ${code}
-          });`,
-      });
-      const run = start(context, ".", args);
+      const { folder, args } = createProject({ "a.test.mjs": leakingTest(code) });
+      const run = startNpmTest(context, args);
       const { pid, data } = await eventually(() =>
         JSON.parse(readFileSync(join(folder, "started.json"), "utf8")),
       );
@@ -151,7 +164,7 @@ describe("no server and no temporary folder is left", () => {
 
       assert.notEqual(await run.exitCode, 0);
       assert.equal(existsSync(data), false);
-      await eventually(() => assert.throws(() => process.kill(pid, 0), { code: "ESRCH" }));
+      await eventually(() => assertHasEnded(pid));
     });
   }
 });

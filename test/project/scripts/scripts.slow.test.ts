@@ -1,7 +1,9 @@
-// The scripts behind `npm start` and `npm test`: installation, arguments and signals.
+// Tests the scripts that npm starts, and their helpers in scripts/: which packages the service needs, which Node is
+// accepted, how arguments and programs are found, and how signals reach the service. The scripts must also start on
+// Node 20, which is too old for the sources.
 
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -20,7 +22,21 @@ const { findOnPath } = await load("programs/find-on-path.mjs");
 
 const temporary = temporaryFolder("scripts");
 
-test("the service needs its dependencies and their required peers, each from the nearest directory", () => {
+/** Starts a script as a process. `output` returns all that it has printed so far. */
+function startScript(name: string, args: readonly string[], env: NodeJS.ProcessEnv) {
+  const script = fileURLToPath(new URL(name, scripts));
+  const child = spawn(process.execPath, [script, ...args], {
+    cwd: temporary,
+    env,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += data));
+  return { child, output: () => output };
+}
+
+describe("the entries of a lock file", () => {
   const needed = {
     "packages/server": { dependencies: { library: "1", a: "1" }, devDependencies: { tool: "1" } },
     "node_modules/library": { link: true, resolved: "packages/library" },
@@ -33,15 +49,20 @@ test("the service needs its dependencies and their required peers, each from the
     "node_modules/a/node_modules/b": { dependencies: { peer: "1" } },
     "node_modules/native": {},
   };
-  const others = { "node_modules/b": {}, "node_modules/tool": {}, "node_modules/framework": {} };
-  assert.deepEqual(serviceEntries({ ...needed, ...others }), needed);
+  // Another version of b, a tool for development, and an optional peer.
+  const unneeded = { "node_modules/b": {}, "node_modules/tool": {}, "node_modules/framework": {} };
 
-  // The build has bundled the packages of the repository that the service has among its devDependencies.
-  const part = {
-    "node_modules/tool": { link: true, resolved: "packages/tool" },
-    "packages/tool": {},
-  };
-  assert.deepEqual(serviceEntries({ ...needed, ...others, ...part }), needed);
+  test("the service needs its dependencies and their required peers, each from the nearest directory", () => {
+    assert.deepEqual(serviceEntries({ ...needed, ...unneeded }), needed);
+  });
+
+  test("the service needs no workspace among its devDependencies, because the build has bundled it", () => {
+    const workspace = {
+      "node_modules/tool": { link: true, resolved: "packages/tool" },
+      "packages/tool": {},
+    };
+    assert.deepEqual(serviceEntries({ ...needed, ...unneeded, ...workspace }), needed);
+  });
 });
 
 test("accepts each Node that strips types", () => {
@@ -77,19 +98,27 @@ test("separates the files and the seed from the options for Vitest", () => {
 
 test("finds executable files on the PATH", () => {
   const directory = dirname(process.execPath);
+  // A folder with the program's name comes first on the PATH, and must be skipped.
   mkdirSync(join(temporary, "node"));
   assert.equal(findOnPath("node", `${temporary}:${directory}`), join(directory, "node"));
   assert.equal(findOnPath("no-such-program", directory), undefined);
 });
 
+/** Writes an unpacked program that prints its path and its arguments, and an outdated wrapper for it in bin/. */
+function writeDownloadedProgram(directory: string): void {
+  const executable = { mode: 0o755 };
+  mkdirSync(join(directory, "bin"), { recursive: true });
+  writeFileSync(join(directory, "bin/program"), "#!/bin/sh\necho /another/checkout\n", executable);
+
+  mkdirSync(join(directory, "root/usr/bin"), { recursive: true });
+  const program = '#!/bin/sh\necho "$0 $LD_LIBRARY_PATH $1"\n';
+  writeFileSync(join(directory, "root/usr/bin/program"), program, executable);
+}
+
 test("a downloaded program runs from its own checkout, also if that was copied or moved", () => {
   const first = join(temporary, "first");
-  mkdirSync(join(first, "bin"), { recursive: true });
-  // Written by an earlier version of the scripts.
-  writeFileSync(join(first, "bin/program"), "#!/bin/sh\necho /another/checkout\n", { mode: 0o755 });
-  mkdirSync(join(first, "root/usr/bin"), { recursive: true });
-  const program = '#!/bin/sh\necho "$0 $LD_LIBRARY_PATH $1"\n';
-  writeFileSync(join(first, "root/usr/bin/program"), program, { mode: 0o755 });
+  writeDownloadedProgram(first);
+  // The program is there already, so this only renews the wrapper.
   assert.equal(downloadPrograms({ program: "package" }, first), undefined);
 
   const copied = join(temporary, "copied");
@@ -114,16 +143,9 @@ test("the benchmarks use the redis-server on the PATH", { tags: "long" }, async 
   const env: NodeJS.ProcessEnv = { ...process.env, PATH: `${directory}:${process.env.PATH}` };
   delete env.TIDEGATE_REDIS_SERVER;
 
-  const script = fileURLToPath(new URL("bench.mjs", scripts));
-  const child = spawn(process.execPath, [script, "memory", "--quick"], {
-    cwd: temporary,
-    env,
-    stdio: ["ignore", "pipe", "pipe"],
-  });
+  const { child, output } = startScript("bench.mjs", ["memory", "--quick"], env);
   const closed = once(child, "close");
-  let output = "";
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += data));
-  await eventually(() => assert.match(output, /^Node v.*, Redis 98\.7\.6, /));
+  await eventually(() => assert.match(output(), /^Node v.*, Redis 98\.7\.6, /));
 
   child.kill("SIGTERM");
   const [code, signal] = await closed;
@@ -132,24 +154,18 @@ test("the benchmarks use the redis-server on the PATH", { tags: "long" }, async 
 });
 
 describe("npm start", () => {
-  async function start(): Promise<{ child: ChildProcess; output: () => string }> {
+  async function start() {
     const ports = { TIDEGATE_HTTP_PORT: "0", TIDEGATE_GRPC_PORT: "0", TIDEGATE_ADMIN_PORT: "0" };
     const env: NodeJS.ProcessEnv = { ...process.env, ...ports };
     // Like a start by hand. Under npm the script also watches for the end of npm.
     delete env.npm_lifecycle_event;
-    const script = fileURLToPath(new URL("start.mjs", scripts));
-    const child = spawn(process.execPath, [script], {
-      cwd: temporary,
-      env,
-      stdio: ["ignore", "pipe", "pipe"],
-    });
-    let output = "";
-    for (const stream of [child.stdout, child.stderr])
-      stream.on("data", (data) => (output += data));
-    await eventually(() => assert.match(output, /"msg":"started"/));
-    return { child, output: () => output };
+
+    const { child, output } = startScript("start.mjs", [], env);
+    await eventually(() => assert.match(output(), /"msg":"started"/));
+    return { child, output };
   }
 
+  // One Ctrl-C can arrive twice: from the terminal, and as an echo that npm passes on.
   for (const signals of [["SIGTERM"], ["SIGINT"], ["SIGINT", "SIGINT"]] as const) {
     test(`${signals.join(" and its echo, ")}: the service drains and the script exits with 0`, async () => {
       const { child, output } = await start();

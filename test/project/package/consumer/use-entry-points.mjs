@@ -1,4 +1,5 @@
-// Uses every entry point of the installed packages once, and prints the name of each that worked.
+// Uses entry points of the installed packages, and prints the name of each that worked. package.slow.test.ts runs it
+// in a project that has installed the tarballs. The policy allows one request an hour for each key.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -20,70 +21,98 @@ const policies = {
   },
 };
 
+const request = { policy: "api", key: "a" };
 const limiter = createLimiter({ policies });
-assert.equal((await limiter.check({ policy: "api", key: "a" })).allowed, true);
-assert.equal((await limiter.check({ policy: "api", key: "a" })).allowed, false);
-await assert.rejects(limiter.check({ policy: "other", key: "a" }), TidegateError);
+
+await useLimiter();
 console.log("tidegate");
-
-const app = express().use(rateLimit({ limiter, policy: "api" }));
-app.get("/", (_req, res) => res.send("hello"));
-const server = app.listen(0, "127.0.0.1");
-await once(server, "listening");
-const url = `http://127.0.0.1:${server.address().port}/`;
-assert.deepEqual([(await fetch(url)).status, (await fetch(url)).status], [200, 429]);
-server.close();
-server.closeAllConnections();
+const url = await useExpress();
 console.log("tidegate/express");
-
-const budgets = { policy: "api", key: "a" };
-const denied = await limitModelFetch({ limiter, budgets })(`${url}v1/responses`, {
-  method: "POST",
-  body: "{}",
-});
-assert.equal((await denied.json()).error.type, "rate_limit_error");
+await useModelFetch(url);
 console.log("tidegate/ai");
-
-const names = [];
-const create = (name) => ({ addCallback: () => names.push(name) });
-const meter = { createObservableCounter: create, createObservableGauge: create };
-const telemetry = openTelemetry({ meter });
-await createLimiter({ policies, telemetry }).check({ policy: "api", key: "a" });
-assert.ok(names.includes("rate_limiter_request_total"));
+await useOpenTelemetry();
 console.log("tidegate/opentelemetry");
-
-const { configurations } = await simulate({
-  name: "one",
-  duration: "1s",
-  nodes: { count: 1 },
-  traffic: [{ rate: 10, arrivals: "constant", keys: ["a"] }],
-  configurations: { central: { limits: policies.api.limits } },
-});
-assert.deepEqual(configurations[0].allowedOverIdeal, 1);
+await useSimulator();
 console.log("tidegate-simulator");
-
-assert.throws(() => validateNumber("size", 9, { min: 1, max: 5 }), {
-  field: "size",
-  message: "size must be a number from 1 to 5, got 9",
-});
+useOptions();
 console.log("tidegate/internal/options");
-
 assert.equal(typeof startService, "function");
 console.log("tidegate-server");
-
-const proto = import.meta.resolve("tidegate-server/proto/tidegate/v1/rate_limiter.proto");
-assert.match(readFileSync(fileURLToPath(proto), "utf8"), /service RateLimiter/);
+useProtoFile();
 console.log("proto");
 
 if (process.env.REDIS_URL !== undefined) {
-  // Other tests may keep the machine busy, so the timeout is generous.
-  const patient = { api: { ...policies.api, timeout: "1s" } };
-  const store = redisStore({ url: process.env.REDIS_URL });
-  const shared = createLimiter({ policies: patient, store });
-  const first = await shared.check({ policy: "api", key: "a" });
-  const second = await shared.check({ policy: "api", key: "a" });
-  assert.deepEqual([first.allowed, first.source, second.allowed], [true, "store", false]);
-  await shared.close();
+  await useRedis(process.env.REDIS_URL);
   console.log("tidegate/redis");
 }
 await limiter.close();
+
+async function useLimiter() {
+  assert.equal((await limiter.check(request)).allowed, true);
+  assert.equal((await limiter.check(request)).allowed, false);
+  await assert.rejects(limiter.check({ policy: "other", key: "a" }), TidegateError);
+}
+
+/** Returns the URL of its server, which is closed by then. */
+async function useExpress() {
+  const app = express().use(rateLimit({ limiter, policy: "api" }));
+  app.get("/", (_req, res) => res.send("hello"));
+  const server = app.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const url = `http://127.0.0.1:${server.address().port}/`;
+
+  assert.deepEqual([(await fetch(url)).status, (await fetch(url)).status], [200, 429]);
+  server.close();
+  server.closeAllConnections();
+  return url;
+}
+
+/** useLimiter() has used up the key, so the call is denied before it is sent. */
+async function useModelFetch(url) {
+  const limitedFetch = limitModelFetch({ limiter, budgets: request });
+  const denied = await limitedFetch(`${url}v1/responses`, { method: "POST", body: "{}" });
+  assert.equal((await denied.json()).error.type, "rate_limit_error");
+}
+
+async function useOpenTelemetry() {
+  const metricNames = [];
+  const createMetric = (name) => ({ addCallback: () => metricNames.push(name) });
+  const meter = { createObservableCounter: createMetric, createObservableGauge: createMetric };
+
+  await createLimiter({ policies, telemetry: openTelemetry({ meter }) }).check(request);
+  assert.ok(metricNames.includes("rate_limiter_request_total"));
+}
+
+async function useSimulator() {
+  const { configurations } = await simulate({
+    name: "one",
+    duration: "1s",
+    nodes: { count: 1 },
+    traffic: [{ rate: 10, arrivals: "constant", keys: ["a"] }],
+    configurations: { central: { limits: policies.api.limits } },
+  });
+  assert.deepEqual(configurations[0].allowedOverIdeal, 1);
+}
+
+function useOptions() {
+  assert.throws(() => validateNumber("size", 9, { min: 1, max: 5 }), {
+    field: "size",
+    message: "size must be a number from 1 to 5, got 9",
+  });
+}
+
+function useProtoFile() {
+  const proto = import.meta.resolve("tidegate-server/proto/tidegate/v1/rate_limiter.proto");
+  assert.match(readFileSync(fileURLToPath(proto), "utf8"), /service RateLimiter/);
+}
+
+async function useRedis(url) {
+  // Other tests may keep the machine busy, so the timeout is generous.
+  const patient = { api: { ...policies.api, timeout: "1s" } };
+  const shared = createLimiter({ policies: patient, store: redisStore({ url }) });
+
+  const first = await shared.check(request);
+  const repeated = await shared.check(request);
+  assert.deepEqual([first.allowed, first.source, repeated.allowed], [true, "store", false]);
+  await shared.close();
+}
