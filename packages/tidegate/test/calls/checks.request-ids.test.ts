@@ -171,7 +171,7 @@ test("an invalid id is rejected by name", async () => {
     const rejected = {
       code: "INVALID_REQUEST",
       field: "id",
-      message: /^id must be apiKey string of 1 to 128/,
+      message: /^id must be a string of 1 to 128/,
     };
     await assert.rejects(limiter.check(apiKey, { id }), rejected);
     await assert.rejects(limiter.reserve(apiKey, { id }), rejected);

@@ -310,7 +310,7 @@ test("a bucket without a rule or an id is logged once, and does not end the stre
     assert.deepEqual(
       log.lines.map(({ message }) => message).filter((line) => line.includes("bucket")),
       [
-        "a quota bucket reportUntil no limit, because its id is empty or not UTF-8",
+        "a quota bucket gets no limit, because its id is empty or not UTF-8",
         'a bucket of domain "edge" with the entries "name, user" is not limited: no rule of envoy.quotas matches',
       ],
     );
