@@ -298,13 +298,13 @@ inEveryWorld("counting", (world) => {
     ];
     for (const limit of limits) {
       const limiter = world.open({ api: { limits: [limit] } });
-      const { limit: size, partUs, rule } = numbersOf(limit);
+      const { limit: size, rule } = numbersOf(limit);
 
       const used = await useUnevenCosts(limiter, size);
 
       const off = size - used - (await unitsLeft(limiter, { policy: "api", key: "k" }));
       // A bucket whose unit takes no whole number of microseconds does not give the fraction back.
-      const slack = limit.algorithm === "token-bucket" && partUs > 0 ? 1 : 0;
+      const slack = limit.algorithm === "token-bucket" && numbersOf(limit).partUs > 0 ? 1 : 0;
       assert.ok(off >= 0 && off <= slack, `${off} units off, ${rule}`);
     }
   });

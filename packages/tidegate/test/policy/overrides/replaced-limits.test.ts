@@ -93,14 +93,15 @@ test("a single limit is not replaced by permits, by another unit, or by one of t
   }
 });
 
+const dailyTokens = (name?: string) => ({ ...per("1d", 100, name), unit: "tokens" });
+
 test("an override never switches off the limit of another unit", () => {
-  const tokens = (name?: string) => ({ ...per("1d", 100, name), unit: "tokens" });
   for (const { inPolicy, inOverride } of [
     { inPolicy: undefined, inOverride: "tokens/1d" },
     { inPolicy: undefined, inOverride: "api" },
     { inPolicy: "day", inOverride: "day" },
   ]) {
-    const { overrideWith } = createApi({ limits: [tokens(inPolicy)] });
+    const { overrideWith } = createApi({ limits: [dailyTokens(inPolicy)] });
     assert.throws(
       () => overrideWith(per("1d", 900, inOverride)),
       /unit must be "tokens", as in the limit/,
@@ -111,7 +112,7 @@ test("an override never switches off the limit of another unit", () => {
 test("a limit that changes its unit under an override is no longer replaced", () => {
   const { limiter, overrideWith, sizes, warnings } = createApi({ limits: [per("1d", 5, "day")] });
   overrideWith(per("1d", 9, "day"));
-  limiter.setPolicy("api", { limits: [tokens("day")] });
+  limiter.setPolicy("api", { limits: [dailyTokens("day")] });
   assert.deepEqual(sizes(), [100, 9]);
   assert.equal(warnings.length, 1);
 });
