@@ -40,10 +40,11 @@ export function rowsOf(page: string, notRun: readonly string[] = []) {
   };
 }
 
-/** Imports the first code block of a page. */
+/** Imports the first code block of a page that exports something. */
 export function importWrapper(page: string) {
+  const wrapper = codeBlocks(page).find((block) => /^export /m.test(block.code))!;
   // A module in a data: URL can import only by absolute URLs.
-  const code = codeBlocks(page)[0]!.code.replace(/"(tidegate[\w/]*)"/g, (_, name) =>
+  const code = wrapper.code.replace(/"(tidegate[\w/]*)"/g, (_, name) =>
     JSON.stringify(import.meta.resolve(name)),
   );
   return import(`data:text/javascript,${encodeURIComponent(code)}`);
