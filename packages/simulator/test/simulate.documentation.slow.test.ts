@@ -33,6 +33,14 @@ test("the example of the docs prints the table below it", async () => {
   );
 });
 
+test("the example that opens scenarios.md is valid", () => {
+  const page = documentation.split("# Scenario files\n")[1]!;
+  const yaml = /^```yaml.*?\n(.*?)^```$/ms.exec(page)![1]!;
+
+  const read = readScenario("example.yaml", Buffer.from(yaml));
+  assert.ok("scenario" in read, JSON.stringify(read));
+});
+
 test("the example with access logs is valid", () => {
   // The example has only the key `traffic`, up to the end of its block. Put it into the complete scenario.
   const traffic = /^traffic:\n {2}- \{ log:[^`]*/m.exec(documentation)![0];

@@ -1,4 +1,4 @@
-// The faults that every shared store must survive, in the order of the table in docs/store-faults.md.
+// The faults that every shared store must survive, in the order of the tables in docs/store-faults.md.
 //
 // Each fault has a rule, and a `run` that asserts it. How the fault comes about differs by store, so the store's test
 // file supplies `cause`. What `cause` returns is the fault's effect, such as an outage with its repair. A node is a
@@ -71,13 +71,13 @@ export const FAULTS = {
   frozen: fault({ title: "frozen", rule: OUTAGE, pace: "waits", run: outageLater }),
   moved: fault({
     title: "the primary vanishes, and its address moves",
-    rule: "An outage that ends, although the old connections stay silent",
+    rule: "An outage, until the limiter connects to the new primary",
     pace: "waits",
     run: outageLater,
   }),
   demoted: fault({
     title: "the primary becomes a replica, and its address moves",
-    rule: "An outage that ends, although the old connection stays open",
+    rule: "An outage, until the limiter connects to the new primary",
     pace: "waits",
     async run(scene, cause: () => Promise<Outage>) {
       const node = scene.open();
@@ -239,7 +239,7 @@ export const FAULTS = {
     },
   }),
   stuck: fault<() => unknown>({
-    title: "a foreign transaction locks a key, and stays open",
+    title: "another program's transaction keeps a key locked",
     rule: "After a second, an outage for that key; `TIDEGATE_STORE_FAILED` names the transaction",
     pace: "waits",
     run: failsForStuckKey,
@@ -259,7 +259,7 @@ export const FAULTS = {
     run: losesData,
   }),
   volatile: fault<RegExp>({
-    title: "a crash would lose long counts",
+    title: "not set to persist counts that last a day or more",
     rule: "`TIDEGATE_STORE_NOT_PERSISTENT` names the setting",
     async run(scene, cause) {
       const before = scene.open();
@@ -282,8 +282,8 @@ export const FAULTS = {
     },
   }),
   otherVersion: fault({
-    title: "another version writes another format",
-    rule: "A warning asks for one version",
+    title: "another version of Tidegate wrote a different format",
+    rule: "A warning asks you to run only one version",
     pace: "patient",
     async run(scene, rewrite) {
       const before = scene.open();
@@ -317,8 +317,8 @@ export const FAULTS = {
 
   // Use of resources
   idle: fault<() => unknown>({
-    title: "no calls",
-    rule: "The limiter soon sends nothing, also with `onStoreFailure: share`",
+    title: "the application makes no calls",
+    rule: "The limiter soon stops calling the store, even with `onStoreFailure: share`",
     pace: "waits",
     async run(scene, watch) {
       // The value of `traffic()` changes whenever the store gets a call.

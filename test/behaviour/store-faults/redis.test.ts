@@ -79,7 +79,7 @@ describe("Redis", { skip: withoutRedis }, () => {
         bypass();
         return () => server.client.call("CLIENT", "KILL", "TYPE", "normal");
       },
-      idle: "keeps announcing itself",
+      idle: "heartbeats continue",
 
       // Lost data
       emptied: ({ restore }) => restore(),

@@ -78,12 +78,14 @@ export function faultSuite<Site extends { createStore(): Store }>(
   });
 }
 
-/** Returns each row of the page's table: the fault, its rule, and the cell in the column of this store. */
+/** Returns each row of the page's tables: the fault, its rule, and the cell in the column of this store. */
 function readDocumentedFaults(store: string) {
   // The text of each row, without the bars at its ends.
   const lines = read("docs/store-faults.md").match(/(?<=^\| ).*(?= \|$)/gm)!;
   const [head, ...body] = lines.map((line) => line.split(" | "));
   const column = head!.indexOf(store);
 
-  return body.map((cells) => ({ title: cells[0], rule: cells[1], cell: cells[column] }));
+  // Each table repeats the head of the first.
+  const rows = body.filter((cells) => cells[0] !== head![0]);
+  return rows.map((cells) => ({ title: cells[0], rule: cells[1], cell: cells[column] }));
 }
