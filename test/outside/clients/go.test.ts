@@ -59,10 +59,7 @@ test("the recipes print their results, and the admin commands still work", () =>
       { program: "func callCRM", output: "1m0s" },
     ]) {
       await terminal.write("main.go", block(program));
-      assert.equal(
-        await runInClient(`go runInClient ${terminal.directory}/main.go`),
-        block(output),
-      );
+      assert.equal(await runInClient(`go run ${terminal.directory}/main.go`), block(output));
     }
 
     // The busiest keys belong to the policies that the recipes have used.
