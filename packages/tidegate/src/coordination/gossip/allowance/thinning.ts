@@ -3,8 +3,8 @@
 // rule 4 of docs/gossip-rules.md.
 //
 // Example: a bucket of 100 refills at 100/s. Node A gets 200 requests a second, and B 100. B has 22 units left, which
-// is less than A has, and 12 above the reserve. The supply for the next second is 100 + 12, and the demand 300. Both
-// pass 37 % of their requests: A 75, and B 37.
+// is less than A has, and 12 above the reserve. So A finds a supply of 100 + 12 for the next second, and a demand of
+// 300. It passes 37 % of its requests, or 75 a second.
 //
 // Source: Global Random Drop, in B. Raghavan et al., "Cloud Control with Distributed Rate Limiting" (SIGCOMM 2007).
 
