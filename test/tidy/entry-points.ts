@@ -55,7 +55,7 @@ function buildProblems(manifest: Manifest, subpath: string, target: ExportTarget
   const commonJs = `./dist/cjs/${name}.js`;
   const hasCommonJs = manifest.main !== undefined;
 
-  // docs/design/library.md explains the condition for webpack.
+  // For a server, webpack gets the CommonJS build, so that each of its versions bundles ioredis.
   const webpack = manifest.peerDependencies?.ioredis && { node: commonJs };
   // Node and bundlers take the ES module also for require(), so that an application has one copy of the package.
   const conditions = hasCommonJs
