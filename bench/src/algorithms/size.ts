@@ -3,7 +3,7 @@
 import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
-import { barOf, count, show } from "../report/figures.ts";
+import { barOf, count, showGain } from "../report/figures.ts";
 import { type Measurement, ratio } from "../report/section.ts";
 import { ALGORITHMS, FLEXIBLE, HELD, OPEN_RESERVATION } from "./subjects.ts";
 
@@ -48,8 +48,9 @@ export const sizeBenchmark: Benchmark = {
       {
         question: "How much memory does a key take?",
         text:
-          `With a token bucket, the same memory holds **${show(keysPerByte, "ratio")}** as many keys as with ` +
-          "rate-limiter-flexible. Logs, permits and reservations also store each entry.",
+          "With a token bucket, the same memory holds " +
+          `${showGain(keysPerByte, "as many keys as with rate-limiter-flexible")}. A key takes more with a sliding ` +
+          "log, a concurrency limit or open reservations, because those store an entry for each request.",
         name: "size",
         chart: {
           title: "Memory per key",

@@ -28,8 +28,9 @@ export const batchingBenchmark: Benchmark = {
       {
         question: "Do the requests of a server share their calls to Redis?",
         text:
-          `With ${CONNECTIONS} busy connections, a call to Redis has **${express}** checks on average in an Express ` +
-          `application, and **${grpc}** in the service over gRPC.`,
+          `The more checks share a call, the less work Redis has. With ${CONNECTIONS} busy connections, one call ` +
+          `carries **${express}** checks on average in an Express application, and **${grpc}** in the Tidegate ` +
+          "service over gRPC.",
         name: "redis-servers",
         chart: { title: "Requests with Redis", hint: "more is better", groups: [barsOf(section!)] },
         section: section!,

@@ -3,7 +3,7 @@
 import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { measureInTurn, STARTS } from "../process/contender.ts";
-import { barsOf, count, ratioBar, show } from "../report/figures.ts";
+import { barsOf, count, ratioBar, showCost, showGain } from "../report/figures.ts";
 import { figure, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { BUCKET, FLEXIBLE, PING, SLIDING, TWO_LIMITS, UNION } from "./names.ts";
@@ -156,15 +156,21 @@ function answerThroughput(section: Section): Answer {
       leads,
     };
   });
-  const [one, few, many, cluster, max] = comparisons.map((each) => show(each.ratio, "ratio"));
+  const [one, few, many, cluster, max] = comparisons.map((each) => each.ratio);
   return {
     question: "How fast is a check in Redis?",
     text:
-      "Most applications have many processes, each with few checks in flight. With one at a time, a token bucket " +
-      `decides **${one}** as many checks as rate-limiter-flexible, and with four **${few}**. Tidegate sends ` +
-      `concurrent checks in one call, so the ratio is **${many}** with 64 in flight, and ${max} with 1,024. On a ` +
-      `Cluster each key needs a call of its own, and the ratio is **${cluster}**. Two limits are compared with a ` +
-      "union of two limiters.",
+      "That depends on how many checks a process has in flight, because Tidegate sends concurrent checks in " +
+      "one call. Most applications have only a few. Compared with rate-limiter-flexible, Tidegate's token " +
+      "bucket is:\n\n" +
+      `- ${showGain(one!, "as fast")} with one check at a time\n` +
+      `- ${showGain(few!, "as fast")} with 4 in flight\n` +
+      `- ${showGain(many!, "as fast")} with 64 in flight\n` +
+      `- ${showGain(max!, "as fast")} with 1,024 in flight\n` +
+      `- ${showGain(cluster!, "as fast")} with 64 in flight on a Redis Cluster, where each key needs its own ` +
+      "call\n\n" +
+      "The chart also shows a policy with two limits, a bucket and a monthly quota. For that case, " +
+      "rate-limiter-flexible combines two limiters in a `RateLimiterUnion`.",
     name: "redis",
     chart: {
       title: "Checks a second ÷ rate-limiter-flexible",
@@ -185,9 +191,11 @@ function answerLatency(section: Section): Answer {
   return {
     question: "How long does a check in Redis take?",
     text:
-      `At ${count(CALM_PER_SECOND)} checks a second, Tidegate's p99 is ` +
-      `**${show(ratio(section, BUCKET, FLEXIBLE), "ratio")}** that of rate-limiter-flexible. Redis is on the same ` +
-      "machine, so add the round trip of your network. PING shows the share of the load generator and the client.",
+      `The p99 is the time within which 99 % of the checks finish. At ${count(CALM_PER_SECOND)} checks a ` +
+      "second, Tidegate's p99 is " +
+      `${showCost(ratio(section, BUCKET, FLEXIBLE), "that of rate-limiter-flexible")}.\n\n` +
+      "The bars for PING show how long the same setup takes without any limiter. Redis is on the same machine, " +
+      "so add the round trip of your network.",
     name: "redis-latency",
     chart: {
       title: "Latency with Redis",

@@ -34,8 +34,9 @@ export const exactnessBenchmark: Benchmark = {
       {
         question: "How exact is a shared limit?",
         text:
-          `Two services with \`central\` get ${shown(section!, limits[0]!, "requests")} requests for one key, ` +
-          `${count(FULL.concurrency)} at once. Together they allow ${ratios.join(", and ")}.`,
+          "Two Tidegate services share a limit with `central`, so Redis decides every check. They get " +
+          `${shown(section!, limits[0]!, "requests")} requests for one key, ${count(FULL.concurrency)} at once. ` +
+          `Together they allow ${ratios.join(", and ")}. A ratio of 1 × is exact, and more would be over the limit.`,
         name: "exactness",
         chart: {
           title: "Units allowed by two services",

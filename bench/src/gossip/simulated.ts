@@ -56,10 +56,15 @@ export const partitionBenchmark: Benchmark = {
       {
         question: "What does gossip allow if the network splits?",
         text:
-          `${NODES} nodes without Redis allow **${shown(section!, full!, "steady")}** as much as one ideal limiter. ` +
-          `While ${CUT_OFF.length} of them are cut off, they allow **${cut(full!)}** with \`partition: full\`, which ` +
-          `gives each side the whole limit, and **${cut(share!)}** with \`share\`. These figures are from the ` +
-          `[simulator](simulation.md), with gossip every ${scenariosOf(false)[0]!.intervalMs} ms.`,
+          "With [gossip](gossip.md), nodes need no Redis, and send their counts to each other. We compare the " +
+          `requests that ${NODES} nodes allow with those of one exact limiter, so 1 × is best, and more is over ` +
+          "the limit.\n\n" +
+          `While all nodes are connected, they allow **${shown(section!, full!, "steady")}** as many. While ` +
+          `${CUT_OFF.length} of them are cut off, the setting \`partition\` decides:\n\n` +
+          `- With \`full\`, each side has the whole limit, and they allow **${cut(full!)}** as many.\n` +
+          `- With \`share\`, each side has its share of the limit, and they allow **${cut(share!)}** as many.\n\n` +
+          "These figures are from the [simulator](simulation.md), with gossip every " +
+          `${scenariosOf(false)[0]!.intervalMs} ms.`,
         name: "gossip",
         chart: {
           title: "Allowed ÷ ideal with gossip",

@@ -1,7 +1,7 @@
 // Compares credit with one Redis call per tick and with the usual recipe: five nodes, one Redis, busy keys.
 
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
-import { count, show } from "../report/figures.ts";
+import { count, show, showCost } from "../report/figures.ts";
 import { figure, type Measurement, type Section } from "../report/section.ts";
 import { percentile } from "../report/statistics.ts";
 import { type RunResult, runWorkload } from "./run-workload.ts";
@@ -71,7 +71,7 @@ function answerOf(sections: readonly Section[]): Answer {
     const [hybrid, central] = [NAMES.hybrid, NAMES.central].map(
       (name) => figure(section, name, REDIS_TIME).value,
     );
-    return `${section.title}: **${show(hybrid! / central!, "ratio")}**.`;
+    return `- ${section.title}: ${showCost(hybrid! / central!, "that of `central`")}`;
   };
   const bar = (section: Section, contender: string) => {
     const { value, unit } = figure(section, contender, REDIS_TIME);
@@ -81,10 +81,13 @@ function answerOf(sections: readonly Section[]): Answer {
   return {
     question: "How much work does hybrid save Redis?",
     text:
-      `At ${count(PER_SECOND)} requests a second on ${NODES} nodes, Redis needs this part of the processor time ` +
-      `that it needs with \`central\`. ${sections.map(formatTime).join(" ")} The nodes allow ` +
-      `${show(Math.min(...allowed), "of ideal")} to ${show(Math.max(...allowed), "of ideal")} as much as one ideal ` +
-      "limiter. See also [a million users](measurements/hybrid.md#a-million-users).",
+      "With the [coordination](coordination.md) `central`, Redis decides every check. With `hybrid`, each " +
+      `process, or *node*, decides most checks itself and reports them to Redis later. At ${count(PER_SECOND)} ` +
+      `requests a second on ${NODES} nodes, \`hybrid\` costs Redis this much processor time:\n\n` +
+      `${sections.map(formatTime).join("\n")}\n\n` +
+      `The price is accuracy. The nodes allow ${show(Math.min(...allowed), "of ideal")} to ` +
+      `${show(Math.max(...allowed), "of ideal")} as many requests as one exact limiter, and more than 1 × ` +
+      "is over the limit. See also [a million users](measurements/hybrid.md#a-million-users).",
     name: "hybrid",
     chart: {
       title: REDIS_TIME,

@@ -7,7 +7,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { FLEXIBLE } from "../central/names.ts";
-import { barOf, show } from "../report/figures.ts";
+import { barOf, showCost } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { type CountedRedis, startCountedRedis } from "./callgrind.ts";
 import { LIMIT, SUBJECTS, type Subject } from "./subjects.ts";
@@ -92,16 +92,21 @@ async function measure(
 
 function answerInstructions(section: Section): Answer {
   const names = ["token bucket", "sliding window", "bucket and daily quota"];
-  const ratiosOf = (column: string) => {
-    return names.map((name) => show(ratio(section, name, FLEXIBLE, column), "ratio"));
+  const formatRow = (name: string) => {
+    const cells = [ALONE, AT_ONCE].map((column) =>
+      showCost(ratio(section, name, FLEXIBLE, column), "as many"),
+    );
+    return `| ${name} | ${cells.join(" | ")} |`;
   };
-  const [bucket, sliding, two] = ratiosOf(ALONE);
   return {
     question: "How much work is a check for Redis?",
     text:
-      `Alone, a check of a token bucket takes **${bucket}** the instructions of rate-limiter-flexible, a sliding ` +
-      `window **${sliding}**, and two limits **${two}**. With ${AT_ONCE}, the ratios are ` +
-      `${ratiosOf(AT_ONCE).join(", ")}.`,
+      "We count the processor instructions that Redis runs for a check, so less is better. Compared with " +
+      "rate-limiter-flexible, Tidegate needs:\n\n" +
+      `| limit | one check at a time | ${AT_ONCE} |\n` +
+      "|---|---|---|\n" +
+      `${names.map(formatRow).join("\n")}\n\n` +
+      "Concurrent checks share one call to Redis, and so they share its fixed cost.",
     name: "redis-instructions",
     chart: {
       title: "Thousands of Redis' instructions for a check",

@@ -2,7 +2,7 @@
 
 import type { Benchmark } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
-import { barsOf, show } from "../report/figures.ts";
+import { barsOf, showGain } from "../report/figures.ts";
 import { ratio, type Section } from "../report/section.ts";
 import { CHECK, FLEXIBLE, NOW } from "./names.ts";
 
@@ -44,13 +44,16 @@ export const memoryBenchmark: Benchmark = {
     }
   },
   answer([many, one, denied]) {
-    const times = (section: Section) => show(ratio(section, CHECK, FLEXIBLE), "ratio");
+    const speed = (section: Section) => ratio(section, CHECK, FLEXIBLE);
     return [
       {
         question: "How fast is a check in memory?",
         text:
-          `Over 100,000 keys, \`check\` runs at **${times(many!)}** the speed of rate-limiter-flexible. On one key ` +
-          `the ratio is ${times(one!)}, and for denials ${times(denied!)}. \`checkNow\` decides without a promise.`,
+          "Compared with rate-limiter-flexible, `check` is:\n\n" +
+          `- ${showGain(speed(many!), "as fast")} over 100,000 keys\n` +
+          `- ${showGain(speed(one!), "as fast")} on a single key\n` +
+          `- ${showGain(speed(denied!), "as fast")} if it denies the requests\n\n` +
+          "The chart also shows `checkNow`, the synchronous form of `check`.",
         name: "memory",
         chart: { title: "Checks in memory", hint: "more is better", groups: [barsOf(many!)] },
         section: many!,

@@ -2,7 +2,7 @@
 
 import type { Benchmark } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
-import { barsOf, show } from "../report/figures.ts";
+import { barsOf, showGain } from "../report/figures.ts";
 import { ratio } from "../report/section.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
@@ -43,13 +43,14 @@ export const middlewareBenchmark: Benchmark = {
         ratio: ratio(sections[index]!, other, ours),
       };
     });
-    const [express, fastify] = comparisons.map((one) => show(one.ratio, "ratio"));
+    const [express, fastify] = comparisons.map((one) => one.ratio);
     return [
       {
         question: "How much time does a middleware add?",
         text:
-          `Tidegate's middleware runs at **${express}** the speed of express-rate-limit, and at **${fastify}** that ` +
-          "of @fastify/rate-limit. All count in memory and set their headers. The rest of the request is not included.",
+          `In Express, Tidegate's middleware is ${showGain(express!, "as fast as express-rate-limit")}. In ` +
+          `Fastify, it is ${showGain(fastify!, "as fast as @fastify/rate-limit")}. All of them count in memory ` +
+          "and set their headers. The times cover only the middleware, and not the rest of the request.",
         name: "middleware",
         chart: {
           title: "Time per request",

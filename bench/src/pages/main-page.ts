@@ -3,15 +3,12 @@
 
 import type { Answer, Comparison, Run } from "../benchmark.ts";
 import { type Chart, describeChart } from "../report/chart.ts";
-import { ratioBar, show } from "../report/figures.ts";
+import { NOISE, ratioBar, show } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 import { summarizePromises } from "./promises-page.ts";
 
 /** An answer, and the page in docs/measurements that has its table. */
 type PlacedAnswer = Answer & { readonly page: string };
-
-/** Two runs of the same code differ by this share. */
-const NOISE = 0.05;
 
 /** Returns the page. */
 export function mainPage(
@@ -23,23 +20,24 @@ export function mainPage(
   const all = [...leading, ...others];
   const line = (word: string, isIn: (ratio: number) => boolean) => {
     const some = all.filter(({ ratio }) => isIn(ratio)).map(describe);
-    return some.length === 0 ? [] : [`- **${word}:** ${some.join(", ")}.`];
+    return some.length === 0 ? [] : [`- It is **${word}** in ${some.length}:`, ...some];
   };
   const summary = [
     `- Tidegate is **ahead** in ${all.filter(({ ratio }) => ratio > 1 + NOISE).length} of these ${all.length} ` +
       "comparisons.",
-    ...line(`Level, within ${100 * NOISE} %`, (ratio) => ratio >= 1 - NOISE && ratio <= 1 + NOISE),
-    ...line("Behind", (ratio) => ratio < 1 - NOISE),
+    ...line(`level, within ${100 * NOISE} %`, (ratio) => ratio >= 1 - NOISE && ratio <= 1 + NOISE),
+    ...line("behind", (ratio) => ratio < 1 - NOISE),
     summarizePromises(sections, "measurements/promises.md"),
   ];
   const blocks = [
     "# Benchmarks",
-    "How fast is Tidegate beside other rate limiters, and how well does it keep a limit?",
+    "How fast is Tidegate beside other rate limiters, and how well does it keep a limit? The first chart divides " +
+      "Tidegate's result by that of another limiter. Above 1 ×, Tidegate is better, and below 1 ×, it is worse.",
     picture(ratiosChart(answers), "ratios"),
     summary.join("\n"),
     `This page is written from one run of \`${command}\` at commit ${commit}: ${machine}.`,
     "All processes share that machine, so trust the ratios more than the rates. Contenders run in turn, over several " +
-      "rounds. A ratio is the median of the ratios within the rounds, so it can differ from the ratio of two bars.",
+      "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars.",
     ...answers.flatMap(({ question, text, name, chart, section, page }) => [
       `## ${question}`,
       `${text} [Details](measurements/${page}#${anchorOf(section.title)}).`,
@@ -90,7 +88,7 @@ function comparisonsOf(answers: readonly Answer[]) {
 }
 
 function describe({ work, other, ratio }: Comparison): string {
-  return `${show(ratio, "ratio")} ${other} (${work})`;
+  return `  - ${work}: ${show(ratio, "ratio")} the result of ${other}`;
 }
 
 function picture(chart: Chart, name: string): string {

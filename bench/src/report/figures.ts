@@ -3,6 +3,9 @@
 import type { Bar } from "./chart.ts";
 import { figure, type Section, type Unit } from "./section.ts";
 
+/** Two runs of the same code differ by this share. */
+export const NOISE = 0.05;
+
 /** Returns a value with its unit. */
 export function show(value: number, unit: Unit): string {
   // This contender has no such figure.
@@ -15,6 +18,21 @@ export function show(value: number, unit: Unit): string {
   if (unit === "of ideal") return `${value.toFixed(4)} ×`;
   if (unit === "per request") return value.toFixed(4);
   return `${value.toFixed(value < 10 || unit === "%" ? 2 : value < 100 ? 1 : 0)} ${unit}`;
+}
+
+/** Describes a ratio of which more is better, as in "**0.85 ×** as fast (worse)". */
+export function showGain(ratio: number, words: string): string {
+  return `**${show(ratio, "ratio")}** ${words} (${judgeRatio(ratio, "worse", "better")})`;
+}
+
+/** Describes a ratio of which less is better, as in "**0.64 ×** the instructions (better)". */
+export function showCost(ratio: number, words: string): string {
+  return `**${show(ratio, "ratio")}** ${words} (${judgeRatio(ratio, "better", "worse")})`;
+}
+
+function judgeRatio(ratio: number, ifLess: string, ifMore: string): string {
+  if (ratio < 1 - NOISE) return ifLess;
+  return ratio > 1 + NOISE ? ifMore : "about the same";
 }
 
 /** Returns a whole number with separators. */

@@ -1,7 +1,7 @@
 // The questions about the frontends of the service, for docs/benchmarks.md.
 
 import type { Answer } from "../benchmark.ts";
-import { barOf, show } from "../report/figures.ts";
+import { barOf, showGain } from "../report/figures.ts";
 import { ratio, type Section } from "../report/section.ts";
 import {
   CHECK_LIMIT,
@@ -19,15 +19,19 @@ export function answerService([grpc, single, http, resp]: readonly Section[]): A
 
 function answerGrpc(section: Section, single: Section): Answer {
   const others = [THROTTLECRAB, GUBERNATOR];
-  const times = (of: Section) =>
-    others.map((other) => show(ratio(of, CHECK_LIMIT, other), "ratio"));
+  const times = (of: Section) => others.map((other) => ratio(of, CHECK_LIMIT, other));
   const [crab, gubernator] = times(section);
+  const [crabAlone, gubernatorAlone] = times(single);
   return {
     question: "How fast is the service over gRPC?",
     text:
-      `On one core, it answers **${crab}** as many calls as throttlecrab (Rust), and **${gubernator}** as many as ` +
-      `gubernator (Go). With one call at a time, the ratios are ${times(single).join(" and ")}. ` +
-      "All decide in memory. The other two can use more cores in one process; Tidegate needs a process for each core.",
+      "We compare the Tidegate service with two other rate limit servers, throttlecrab (Rust) and gubernator " +
+      "(Go). Each decides in memory, on one core.\n\n" +
+      `- With many calls at once, Tidegate is ${showGain(crab!, "as fast as throttlecrab")}, and ` +
+      `${showGain(gubernator!, "as fast as gubernator")}.\n` +
+      `- With one call at a time, it is ${showGain(crabAlone!, "as fast as throttlecrab")}, and ` +
+      `${showGain(gubernatorAlone!, "as fast as gubernator")}.\n\n` +
+      "The other two can use more cores in one process, whereas Tidegate needs a process for each core.",
     name: "grpc",
     chart: {
       title: "gRPC calls on one core",
@@ -47,12 +51,12 @@ function answerOthers(http: Section, resp: Section): Answer {
     { work: "HTTP on one core", other, ratio: ratio(http, HTTP_CHECK, other) },
     { work: "Redis protocol on one core", other, ratio: ratio(resp, THROTTLE, other) },
   ];
-  const [overHttp, overResp] = comparisons.map((one) => show(one.ratio, "ratio"));
+  const [overHttp, overResp] = comparisons.map((one) => one.ratio);
   return {
     question: "How fast is it over HTTP and the Redis protocol?",
     text:
-      `Over HTTP, it answers **${overHttp}** as many requests as throttlecrab. Over the Redis protocol without ` +
-      `pipelines, the ratio is **${overResp}**.`,
+      `Over HTTP, the service is ${showGain(overHttp!, "as fast as throttlecrab")}. Over the Redis protocol, ` +
+      `without pipelines, it is ${showGain(overResp!, "as fast")}.`,
     name: "http",
     chart: {
       title: "Requests on one core",

@@ -62,7 +62,9 @@ export const startBenchmark: Benchmark = {
   answer: ([section]) => [
     {
       question: "How fast does the service start?",
-      text: `It takes **${show(ratio(section!, SERVE, BARE), "ratio")}** as long as a Node process that does nothing.`,
+      text:
+        `Until it is ready, the service takes **${show(ratio(section!, SERVE, BARE), "ratio")}** as long as a ` +
+        "Node process that does nothing. Less is better, and that empty process is the lower bound.",
       name: "start",
       chart: { title: "Time to start", hint: "less is better", groups: [barsOf(section!)] },
       section: section!,
