@@ -22,34 +22,32 @@ const REASONS: readonly Reason[] = [
   {
     features: ["`sliding-log`", "`leaky-bucket`", "`concurrency`"],
     circumstances: ["`gossip`"],
-    reason: "The time or the order of their units matters, so nodes cannot divide them",
+    reason: "They depend on the time or order of requests, so nodes cannot divide them",
   },
   {
     features: ["the call `usage`"],
     circumstances: ["`hybrid`"],
-    reason:
-      "The store lacks the units on credit. It works for limits without credit; otherwise use `peek`",
+    reason: "Redis lacks the units that nodes have not reported yet. Use `peek`",
   },
   {
     features: ["a soft limit"],
     circumstances: ["`gossip`"],
-    reason: "Only one count can tell which request exceeds it",
+    reason: "Without a single count, no node can tell which request exceeds the limit",
   },
   {
     features: ["an override with a log", "an override with permits"],
     circumstances: ["`gossip`"],
-    reason: "As above, for all those limits, and in plans too",
+    reason: "An override or a plan cannot have a limit that `gossip` rejects in a policy",
   },
   {
     features: ["`blockFor`"],
     circumstances: ["`hybrid`", "`gossip`"],
-    reason: "A node may deny a caller who keeps the limit, because its count is an estimate",
+    reason: "Counts are estimates, so a caller within the limit could be blocked",
   },
   {
     features: ["a request's `plan`", "a request's `limits`"],
     circumstances: ["`gossip`"],
-    reason:
-      "Peers receive only counts, and find the limits of a key by themselves. Use an override",
+    reason: "Other nodes receive only the counts, and not the request's limits. Use an override",
   },
   {
     features: ["the call `block`"],
@@ -64,7 +62,7 @@ const REASONS: readonly Reason[] = [
   {
     features: ["a request's `limits`"],
     circumstances: ["a request's `plan`"],
-    reason: "Each is a whole list of limits",
+    reason: "Both choose the request's limits, so pass only one",
   },
   {
     features: ["`chargeDenied`"],
@@ -74,7 +72,7 @@ const REASONS: readonly Reason[] = [
   {
     features: ["`chargeDenied`"],
     circumstances: ["HTTP", "the client"],
-    reason: "It would let every caller who may check put keys in debt. Use `reserve` and `settle`",
+    reason: "Any caller could charge a key beyond its limit. Use `reserve` and `settle`",
   },
 ];
 
