@@ -60,8 +60,6 @@ export interface ExactnessResult {
   /** Units that Redis has recorded: in the current window, or since the start in the bucket. Equals `allowed`. */
   readonly recorded: number;
   readonly seconds: number;
-  /** Explains the calculation of `expected`. */
-  readonly account: string;
 }
 
 /** Resolves to whether the request was allowed; undefined if Redis timed out. */
@@ -143,7 +141,6 @@ async function showWindow(world: World, options: ExactnessOptions): Promise<Exac
     ...run,
     expected: endedWindows === 0 ? LIMIT : recorded,
     recorded,
-    account: `${endedWindows + 1} window(s) of ${LIMIT} by Redis' clock`,
   };
 }
 
@@ -191,7 +188,6 @@ async function showBucket(world: World, options: ExactnessOptions): Promise<Exac
     unanswered,
     expected,
     recorded: (fullAtUs - startUs) / PERIOD_US,
-    account: `${LIMIT} + ${expected - LIMIT} refilled by Redis' clock`,
   };
 }
 

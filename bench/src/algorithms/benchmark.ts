@@ -16,7 +16,8 @@ export const algorithmsBenchmark: Benchmark = {
   name: "algorithms",
   async run(effort) {
     const how =
-      "The log's window is ten seconds. The three limits are a token bucket, a sliding and a calendar window.";
+      "The sliding log has a window of ten seconds. The last row combines a token bucket, a sliding window " +
+      "and a calendar window.";
     return measureBoth({ title: "Algorithms", how, subjects: ALGORITHMS }, effort);
   },
 };
@@ -25,8 +26,10 @@ export const callsBenchmark: Benchmark = {
   name: "calls",
   async run(effort) {
     const how =
-      "Each key has a token bucket, or a concurrency limit for permits. The seven budgets are one policy with " +
-      "four units. A pair of calls counts as one.";
+      "*Reserve and settle* charges an estimated cost and corrects it later. *Permit and release* takes a " +
+      "slot of a concurrency limit and gives it back. Each such pair counts as one call. The other rows use " +
+      "token buckets, except the last: its policy has seven limits, on requests, input tokens, output tokens " +
+      "and money.";
     return measureBoth({ title: "Calls", how, subjects: CALLS }, effort);
   },
 };
@@ -54,14 +57,16 @@ async function measureBoth(
     return [
       {
         title: `${title} in memory`,
-        how: `One call at a time, over 10,000 keys in turn. None is denied. ${how}`,
+        how:
+          "The processor time of a call, as a multiple of the first row's. Less is better. The calls run one at " +
+          `a time, over 10,000 keys in turn. ${how}`,
         ...(await measure()),
       },
       {
         title: `${title} in Redis`,
         how:
-          `The same with ${IN_FLIGHT} calls in flight. The processor time is that of Redis. Redis also counts the ` +
-          "commands, including those inside of scripts.",
+          `Redis' processor time for the same ${title.toLowerCase()}, with ${IN_FLIGHT} calls in flight. Less is ` +
+          "better. The last column counts the Redis commands for each call, including those inside scripts.",
         ...(await measure(String(redis.port))),
       },
     ];

@@ -23,15 +23,19 @@ export const sizeBenchmark: Benchmark = {
       yield {
         title: "Bytes per key in memory",
         how:
-          `Heap and array buffers after a forced collection, less their size before, with ${count(KEYS)} keys. Each ` +
-          "has one request, log entry, permit or open reservation. The strings of the keys are not counted.",
+          "The memory that one key takes in the process, without the key's own string. Less is better. We " +
+          `measure how much the heap and the array buffers grow for ${count(KEYS)} keys, after a garbage ` +
+          "collection. Each key has made one request. Logs, permits and reservations store an entry for each " +
+          "request, and the last column gives its size.",
         valuesTitle: "per key",
         measurements: [...(await measureAll(KEYS)), await measureRow(FLEXIBLE, false, KEYS)],
         comparator: BUCKET,
       };
       yield {
         title: "Bytes per key in Redis",
-        how: "The MEMORY USAGE of all Redis keys of a key, including their names.",
+        how:
+          "The memory that one key takes in Redis. Less is better. The figure is the `MEMORY USAGE` of all " +
+          "Redis keys that Tidegate writes for it, including their names.",
         valuesTitle: "per key",
         measurements: await measureAll(REDIS_KEYS, String(redis.port)),
       };

@@ -13,8 +13,10 @@ import type { Server, ServerKind } from "./servers.ts";
 export const CONNECTIONS = 64;
 export const PER_CALL = "checks per script call";
 export const SERVERS_METHOD =
-  `Requests a second on ${CONNECTIONS} connections, each with one request in flight. Redis checks each request ` +
-  "against one of 1,000 token buckets, and denies none. The script calls are those of INFO commandstats.";
+  "The requests a second that a whole server answers if Redis checks each of them. More is better. The " +
+  `load comes over ${CONNECTIONS} connections, each with one request in flight, and uses 1,000 token ` +
+  "buckets. *Checks per script call* shows how many requests share one call to Redis, according to " +
+  "`INFO commandstats`.";
 
 /** A server to measure. */
 export interface ServerSubject {

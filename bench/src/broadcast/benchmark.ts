@@ -26,7 +26,10 @@ export const broadcastBenchmark: Benchmark = {
     }).finally(() => redis.stop());
     yield {
       title: "A broadcast",
-      how: `\`Promise.all\` over ${count(SIZE)} new keys, at three a day, with one Redis and the default settings.`,
+      how:
+        `The time to check all ${count(SIZE)} recipients of a message at once, with \`Promise.all\`. Less is ` +
+        "better. Each recipient is a new key with a limit of three messages a day, so every check should be " +
+        "served. The limiters use one Redis and their default settings.",
       measurements: names.map((contender, index) => ({
         contender,
         unit: "ms",
@@ -42,13 +45,13 @@ export const broadcastBenchmark: Benchmark = {
       comparator: FLEXIBLE,
       bounds: [
         {
-          title: "checks of a broadcast that are served",
+          title: "checks served, in the worst round",
           contender: OURS,
           column: SERVED,
           atLeast: SIZE,
         },
         {
-          title: "time of a broadcast ÷ rate-limiter-flexible",
+          title: "total time ÷ rate-limiter-flexible's",
           contender: OURS,
           against: FLEXIBLE,
           atMost: 0.7,

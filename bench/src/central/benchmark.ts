@@ -89,9 +89,10 @@ function labelOf(load: Load, ours: string): string {
 }
 
 function throughputSection(load: Load, results: Record<string, number>[][]): Section {
+  const store = load.isCluster ? "a Cluster" : "one Redis";
   return {
     title: nameOf(load),
-    how: "The rates behind the ratios above, and the processor time of both sides.",
+    how: `Checks a second with ${count(load.inFlight)} in flight on ${store}. More is better.`,
     measurements: CONTENDERS.map((contender, index) => {
       const all = (field: string) => results[index]!.map((result) => result[field]!);
       const columns = [
@@ -109,10 +110,12 @@ function ratiosSection(rates: readonly Section[]): Section {
   return {
     title: "Checks a second in Redis",
     how:
-      `Tidegate ÷ rate-limiter-flexible. One process sends checks for ${count(KEYS)} keys through one ioredis ` +
-      "client, to one Redis or to a Cluster of three. None is denied. Tidegate uses `central`, and the other its " +
-      "fixed window. For two limits it has a union of two limiters, which is not atomic. With up to 64 in flight, " +
-      `each contender runs in ${STARTS} processes, one after another.`,
+      "Each cell divides Tidegate's checks a second by those of rate-limiter-flexible, so above 1 × Tidegate " +
+      `is faster. One process checks ${count(KEYS)} keys through one ioredis client, on one Redis or on a ` +
+      "Cluster of three. Tidegate uses `central`, in which Redis decides each check. rate-limiter-flexible " +
+      "uses its fixed window, or in the last row a union of two limiters, which is not atomic.\n\nThe next " +
+      "five tables give the rates behind these columns, and the processor time of a check in Redis and in " +
+      `Node. With up to 64 in flight, each contender is measured in ${STARTS} processes, one after another.`,
     measurements: PAIRS.map(({ ours, other }) => ({
       contender: ours,
       unit: "ratio",
@@ -128,8 +131,9 @@ function latencySection(results: Record<string, number>[][]): Section {
   return {
     title: "One Redis, latency",
     how:
-      `${count(CALM_PER_SECOND)} requests/s, evenly spaced. Latency counts from the time at which a request was due, ` +
-      "so it includes up to a millisecond of the load generator's timer.",
+      `The time that a check takes at a steady ${count(CALM_PER_SECOND)} requests a second. Less is better. ` +
+      "The time counts from the moment when a request was due, so it includes up to a millisecond of delay " +
+      "in the load generator. The last row sends only a `PING`, for comparison.",
     valuesTitle: "p99, median [min – max]",
     measurements: [BUCKET, FLEXIBLE, PING].map((contender, index) => ({
       contender,

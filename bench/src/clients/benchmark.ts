@@ -127,7 +127,7 @@ async function measure(
   });
   return {
     title: `${title}, ${inFlight} in flight`,
-    how: "Processor time and latency of a check. Less is better.",
+    how: "",
     valuesTitle: "in the caller",
     measurements,
     comparator: peer,

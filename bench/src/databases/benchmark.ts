@@ -23,12 +23,6 @@ const LOADS = [
   { title: "64 in flight, 10,000 keys", inFlight: 64, keys: 10_000 },
 ];
 
-const HOW = {
-  PostgreSQL:
-    "One process; rate-limiter-flexible has a pool of 10. Tidegate's limits are long, so both wait for the disk.",
-  SQLite: "One process. Both use `node:sqlite` with a write-ahead log and `synchronous = NORMAL`.",
-};
-
 export const databasesBenchmark: Benchmark = {
   name: "databases",
   page: "databases.md",
@@ -58,7 +52,7 @@ async function* measure(
     const results = await measureInTurn({ file: FILE, names, args, rounds, request });
     yield {
       title: `${database}, ${title}`,
-      how: HOW[database],
+      how: "",
       measurements: names.map((contender, index) => {
         const values = results[index]!.map(({ perSecond }) => perSecond!);
         return { contender, unit: "per second", values };

@@ -53,7 +53,9 @@ export async function measureLoneChecks(
   }
   return {
     title: "PostgreSQL, one at a time, by workload",
-    how: "The time of a check. rate-limiter-flexible always waits for the disk, and Tidegate only for the quota.",
+    how:
+      "The last two columns give the time of one check, so less is better. rate-limiter-flexible waits for " +
+      "the disk in every row. Tidegate only does so in the row with the daily quota.",
     valuesTitle: "Tidegate's speed ÷ the other's",
     measurements,
   };

@@ -31,21 +31,25 @@ export const everydayLimitsBenchmark: Benchmark = {
     yield {
       title: TRACE,
       how:
-        `Simulated: ${count(trace.length)} requests in ${TRAFFIC_MINUTES} minutes, each to a random one of ${NODES} ` +
-        `nodes that have run for ${UPTIME_MINUTES} minutes.`,
+        `The ordinary case: ${count(trace.length)} real requests in ${TRAFFIC_MINUTES} simulated minutes. Each ` +
+        `goes to a random one of ${NODES} nodes, which have already run for ${UPTIME_MINUTES} minutes.`,
       measurements: await simulatePolicies({ requests: trace }),
       bounds: boundLongPolicies(TRACE, { [UPDATES]: 0.1, [WAITING]: 1, [FALSE_DENIALS]: 0 }),
     };
     yield {
       title: NEW_NODES,
-      how: `The same requests in the first ${TRAFFIC_MINUTES} minutes of the nodes.`,
+      how:
+        "The same requests, on nodes that have just started. Compare the long limits with the table above: new " +
+        "nodes have not earned their credit yet, so more checks wait for the store.",
       measurements: await simulatePolicies({ requests: trace, uptimeMinutes: 0 }),
     };
     yield {
       title: BUSY_USERS,
       how:
-        `Simulated: ${count(CROWD.requests)} requests of ${count(CROWD.users)} users in ${TRAFFIC_MINUTES} minutes, ` +
-        `on ${NODES} nodes that have run for ${UPTIME_MINUTES} minutes. The k-th user sends 1/k as much as the first.`,
+        "Invented traffic in which some users exceed their limit, so the last column shows the overshoot. " +
+        `${count(CROWD.users)} users send ${count(CROWD.requests)} requests in ${TRAFFIC_MINUTES} minutes, to ` +
+        `${NODES} nodes that have run for ${UPTIME_MINUTES} minutes. The second user sends half as much as the ` +
+        "first, the third a third, and so on.",
       measurements: await simulatePolicies({ requests: crowd }),
       bounds: boundLongPolicies(BUSY_USERS, {
         [UPDATES]: 0.3,
@@ -83,7 +87,9 @@ async function simulateOtherConditions(requests: Workload["requests"]): Promise<
   }
   return {
     title: "The trace under other conditions",
-    how: "Each row changes one condition of the first table.",
+    how:
+      "Each row repeats a policy of the first table with one change: to the routing, the number of nodes or " +
+      "their uptime.",
     measurements,
   };
 }

@@ -45,10 +45,11 @@ export async function measureRedisTime(): Promise<Section> {
   return {
     title: "The trace on a real Redis",
     how:
-      `The trace at ${count(requests.length / (TRAFFIC_MS / 1_000))} requests/s under ${QUARTER_HOUR.name}, in ` +
-      `virtual time, on ${NODES} nodes that have run for ${UPTIME_MINUTES} minutes. Each node announces itself once ` +
-      "a second, however little traffic it has. The row without the announcements subtracts the time that Redis " +
-      "needs for idle nodes.",
+      "Redis' processor time for each request. Less is better. The trace runs in virtual time at " +
+      `${count(requests.length / (TRAFFIC_MS / 1_000))} requests a second, under a limit of ` +
+      `${QUARTER_HOUR.name}, on ${NODES} nodes that have run for ${UPTIME_MINUTES} minutes. Each node also ` +
+      "announces itself to Redis once a second, which matters with so little traffic. The middle row " +
+      "subtracts the time that Redis needs for those announcements.",
     valuesTitle: "Redis CPU per request",
     measurements: Object.entries(cpuUs).map(([contender, us]) => {
       return { contender, unit: "µs", values: [us / requests.length] };

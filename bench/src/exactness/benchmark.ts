@@ -8,7 +8,7 @@ import { type Bound, figure, type Measurement } from "../report/section.ts";
 const FULL = { requests: 110_000, concurrency: 512, roomMs: 30_000 };
 const QUICK = { requests: 10_000, concurrency: 512, roomMs: 10_000 };
 const EXPECTED = "expected";
-const RECORDED = "taken, as Redis holds it";
+const RECORDED = "counted in Redis";
 
 export const exactnessBenchmark: Benchmark = {
   name: "exactness",
@@ -17,8 +17,11 @@ export const exactnessBenchmark: Benchmark = {
     yield {
       title: "Exactness",
       how:
-        `Requests for one key through two service processes over gRPC on one Redis, ${FULL.concurrency} in flight. ` +
-        `Expected are ${results.map(({ account }) => account).join(", and ")}.`,
+        "Two service processes share one Redis, and get requests for the same key over gRPC, " +
+        `${FULL.concurrency} at once. The limit is exact if the first three figures of a row are equal: the ` +
+        "requests that were allowed, the number that the limit should allow, and the count in Redis " +
+        "afterwards. For a token bucket, the expected number is its capacity plus its refill during the test, " +
+        "by Redis' clock.",
       valuesTitle: "allowed",
       measurements: results.map(rowOf),
       bounds: results.flatMap(promisesOf),
@@ -71,7 +74,7 @@ function promisesOf({ limit: contender, expected }: ExactnessResult): Bound[] {
   const exact = { contender, atLeast: expected, atMost: expected };
   return [
     { ...exact, title: `central, ${contender}: units allowed` },
-    { ...exact, title: `central, ${contender}: units taken in Redis`, column: RECORDED },
+    { ...exact, title: `central, ${contender}: units counted in Redis`, column: RECORDED },
     { ...exact, title: `central, ${contender}: errors`, column: "errors", atLeast: 0, atMost: 0 },
   ];
 }

@@ -44,8 +44,10 @@ const WORKLOADS: readonly Workload[] = [
   {
     title: "100 a minute",
     how:
-      "A token bucket of 100, for 30 s. Ten callers load a page of 40 requests from one node, and ten from all " +
-      "nodes in turn. Ten send 80 % of the rate to one node, and ten send it three requests with a cost of 30.",
+      "Each caller has a token bucket of 100, and the test runs for 30 s. Forty callers keep to that limit. " +
+      "Ten load a page that makes 40 requests to one node, and ten load such a page from all nodes in turn. " +
+      "Ten send one node a steady 80 % of the allowed rate. The last ten send one node three requests that " +
+      "cost 30 each.",
     limit: tokenBucket({ capacity: 100, refill: "100/m" }),
     durationMs: 30_000,
     callers: [

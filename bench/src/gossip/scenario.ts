@@ -47,7 +47,7 @@ export function scenariosOf(quick: boolean): readonly Scenario[] {
 
 /** Returns the names and lengths of the phases. */
 export function describePhases(phases: readonly Phase[]): string {
-  return phases.map(({ name, seconds }) => `${name} ${seconds} s`).join(", ");
+  return phases.map(({ name, seconds }) => `"${name}" for ${seconds} s`).join(", ");
 }
 
 function phasesOf(quick: boolean): readonly Phase[] {

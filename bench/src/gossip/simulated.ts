@@ -31,12 +31,13 @@ export const partitionBenchmark: Benchmark = {
     yield {
       title: "Allowed units in each phase",
       how:
-        `In turn: ${describePhases(scenarios[0]!.phases)}. The figures are allowed ÷ ideal. The simulator also ` +
-        "checks the documented bound of each key, and the recovery after the partition.",
+        "The allowed units divided by the ideal, so closer to 1 × is better. The phases are " +
+        `${describePhases(scenarios[0]!.phases)}. The last column counts the failures of the simulator's own ` +
+        "checks, which test the documented bound of each key and the recovery after the partition.",
       valuesTitle: "whole run",
       measurements,
       bounds: measurements.map(({ contender }) => {
-        const title = `gossip, ${contender}: failed checks of the simulator`;
+        const title = `${contender}: failed checks of the simulator`;
         return { title, contender, column: FAILED, atMost: 0 };
       }),
     };

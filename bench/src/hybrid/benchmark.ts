@@ -48,6 +48,7 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
     return { title, contender, column, atMost };
   };
   const deciders = [...results].map(([name, result]) => `- ${NAMES[name]}: ${decidersOf(result)}.`);
+  const lateMs = Math.max(...[...results.values()].map((one) => percentile(one.latenessMs, 0.99)));
   return {
     title: workload.title,
     how: describe(workload, [...results.values()]),
@@ -61,7 +62,11 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
       },
       promise(NAMES.hybrid, COMMANDS, COMMANDS_AT_MOST),
     ],
-    remarks: [deciders.join("\n")],
+    remarks: [
+      `The load generator sent 99 % of the requests at most ${lateMs.toFixed(1)} ms late. The decisions came from ` +
+        "these sources:",
+      deciders.join("\n"),
+    ],
   };
 }
 
@@ -102,10 +107,9 @@ function describe(workload: Workload, results: readonly RunResult[]): string {
   const { keys, zipf, capacity, refillPerSecond } = workload;
   const slowest = Math.min(...results.map(({ perSecond }) => perSecond));
   return (
-    `${count(keys)} ${keys === 1 ? "key" : "keys"}` +
-    `${zipf === 0 ? "" : ", the k-th with 1/k of the requests of the first"}; a token bucket of ` +
-    `${count(capacity)} that is refilled at ${count(refillPerSecond)}/s; ` +
-    `${count(slowest)} requests/s were sent.`
+    `The nodes got ${count(slowest)} requests a second for ${count(keys)} ${keys === 1 ? "key" : "keys"}` +
+    `${zipf === 0 ? "" : ", of which a few get most"}. The limit is a token bucket of ` +
+    `${count(capacity)} that refills at ${count(refillPerSecond)} a second.`
   );
 }
 
@@ -132,11 +136,10 @@ function row(contender: string, result: RunResult): Measurement {
   };
 }
 
-/** Describes who decided how many requests, and the delay of the load. */
-function decidersOf({ bySource, requests, latenessMs }: RunResult): string {
+/** Describes the share of each source in the decisions. */
+function decidersOf({ bySource, requests }: RunResult): string {
   const shares = Object.entries(bySource).map(([source, answers]) => {
-    return `${((100 * answers) / requests).toFixed(1)} % by \`${source}\``;
+    return `${((100 * answers) / requests).toFixed(1)} % from \`${source}\``;
   });
-  const late = percentile(latenessMs, 0.99).toFixed(1);
-  return `${shares.join(", ")}; 99 % were sent within ${late} ms after they were due`;
+  return shares.join(", ");
 }

@@ -36,8 +36,8 @@ const CONTENDERS = { [OVERSHOOT]: CREDIT, [MIN_CREDIT]: { ...CREDIT, minCredit: 
 
 const FAILED_OPEN = "failed open";
 const FLOOD = "flood ÷ limit";
-const SMALLEST_SHARE = "a region's smallest share of it";
-const LARGEST_SHARE = "a region's largest share of it";
+const SMALLEST_SHARE = "smallest regional share";
+const LARGEST_SHARE = "largest regional share";
 const inMemoryAt = (ms: number) => `in memory at ${ms} ms`;
 const BOUNDS: readonly Bound[] = [
   { contender: OVERSHOOT, column: FAILED_OPEN, atMost: 0.5 },
@@ -45,7 +45,7 @@ const BOUNDS: readonly Bound[] = [
   { contender: OVERSHOOT, column: SMALLEST_SHARE, atLeast: 20 },
   { contender: OVERSHOOT, column: LARGEST_SHARE, atMost: 50 },
   { contender: MIN_CREDIT, column: inMemoryAt(250), atLeast: 93 },
-].map((bound) => ({ ...bound, title: `Three regions, ${bound.contender}: ${bound.column}` }));
+].map((bound) => ({ ...bound, title: `${bound.contender}: ${bound.column}` }));
 
 export const distanceBenchmark = createBenchmark("distance", "simulated", simulateStore);
 export const realDistanceBenchmark = createBenchmark(
@@ -76,10 +76,12 @@ function createBenchmark(
         });
       }
       const how =
-        `${NODES_PER_REGION} nodes in each region, at round trips of ${ROUND_TRIPS_MS.join(", ")} ms, for ` +
-        `${seconds} s. Other settings are at their defaults. Users have a bucket of 100 at 10/s, and some send ` +
-        "bursts of 20 or 60. One key floods all regions evenly, with three times its limit of 100/s. The columns " +
-        "on memory and denials are of the callers within their limits.";
+        start === simulateStore
+          ? `Each region has ${NODES_PER_REGION} nodes, and the regions' round trips to the store take ` +
+            `${ROUND_TRIPS_MS.join(", ")} ms. The test runs for ${seconds} s. Each user has a token bucket of ` +
+            "100 that refills at 10 a second, and some send bursts of 20 or 60. One key floods all regions " +
+            "evenly, with three times its limit of 100 a second."
+          : "The traffic and the round trips are the same as in the simulation.";
       yield { title: `Three regions, ${kind}`, how, measurements, bounds: BOUNDS };
     },
   };

@@ -4,7 +4,6 @@ import { createLimiter, type Decision, isCounted } from "tidegate";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import type { Benchmark } from "../benchmark.ts";
-import { count } from "../report/figures.ts";
 import type { Column, Measurement } from "../report/section.ts";
 import { createSchedule } from "../traffic/schedule.ts";
 import { BUCKET, CREDIT, INCR, openIncrNode, TRAFFIC } from "./many-users.ts";
@@ -43,8 +42,9 @@ export const manyNodesBenchmark: Benchmark = {
     yield {
       title: "Up to a hundred nodes",
       how:
-        `${count(TRAFFIC.perSecond)} requests/s for ${MEASURED_MS / 1_000} s of virtual time, after a warm-up, ` +
-        "with a real Redis. Each goes to a random node. The limit is a bucket of 100 at 10/s, with maxOvershoot 0.25.",
+        "The same users and token buckets, with each request sent to a random node. The test uses a real " +
+        `Redis, runs for ${MEASURED_MS / 1_000} s of virtual time after a warm-up, and keeps \`maxOvershoot\` ` +
+        "at its default of 0.25.",
       measurements,
       bounds: [
         { contender: nameOf(20), column: REDIS_TIME, atMost: 0.15 },

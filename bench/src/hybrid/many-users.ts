@@ -29,7 +29,7 @@ const QUICK = { warmUpMs: 4_000, measuredMs: 1_000 };
 export const BUCKET = [tokenBucket({ capacity: 100, refill: "10/s" })];
 const WINDOW = { limit: 100, window: "10s" };
 export const CREDIT = { coordination: "hybrid" } as const;
-export const INCR = "a Lua INCR for each request";
+export const INCR = "Lua INCR";
 const HYBRID = "hybrid";
 const WINDOWS = {
   [`${HYBRID}, sliding window`]: { ...CREDIT, limits: [slidingWindow(WINDOW)] },
@@ -69,10 +69,11 @@ export const manyUsersBenchmark: Benchmark = {
     yield {
       title: "A million users",
       how:
-        `${count(TRAFFIC.perSecond)} requests/s for ${times.measuredMs / 1_000} s of real time, after a warm-up. ` +
-        `The k-th user sends 1/k as much as the first. ${NODES} limiters in one process have a connection each. The ` +
-        "limit is a bucket of 100 at 10/s, or 100 in a window of 10 s. The ideal is one limiter in memory that gets " +
-        "the same requests. Heavy users are those that it denies at least once.",
+        `The work of Redis, the latency and the accuracy at ${count(TRAFFIC.perSecond)} requests a second, for ` +
+        `${times.measuredMs / 1_000} s after a warm-up. The second user sends half as much as the first, the ` +
+        `third a third, and so on. The nodes are ${NODES} limiters in one process, each with its own ` +
+        "connection. Each user has a token bucket of 100 that refills at 10 a second, or a window of 100 in 10 " +
+        "s.",
       valuesTitle: "Redis CPU per request",
       measurements,
       comparator: INCR,
@@ -194,7 +195,7 @@ class Tally {
       { title: "p50", unit: "µs", value: 1_000 * percentile(latencyMs, 0.5) },
       { title: "p99", unit: "µs", value: 1_000 * percentile(latencyMs, 0.99) },
       { title: "allowed ÷ ideal", unit: "of ideal", value: ofIdeal([...this.#ideal.keys()]) },
-      { title: "the same, heavy users", unit: "of ideal", value: ofIdeal([...this.#heavy]) },
+      { title: "heavy users ÷ ideal", unit: "of ideal", value: ofIdeal([...this.#heavy]) },
     ];
   }
 }

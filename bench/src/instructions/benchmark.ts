@@ -39,8 +39,10 @@ export const instructionsBenchmark: Benchmark = {
       yield {
         title: "Instructions of Redis",
         how:
-          `Thousands of instructions for each check, as callgrind counts them, over ${KEYS.length} keys in turn. The ` +
-          "work of the kernel is not included. Reserve and settle count as one.",
+          "The processor instructions that Redis runs for one check, in thousands. Less is better. The checks go " +
+          `to ${KEYS.length} keys in turn, either one at a time or 16 at once. All rows but the first are ` +
+          "Tidegate, and the last counts its two calls together. Callgrind counts the instructions, without " +
+          "those of the kernel.",
         measurements,
       };
     } finally {

@@ -13,14 +13,21 @@ const SCENARIOS = [
   {
     title: "In memory, 100,000 keys",
     how:
-      "One loop that awaits each decision before the next, over the keys in turn. None is denied, and none is new. " +
-      "Tidegate has a token bucket, and rate-limiter-flexible its fixed window.",
+      "Checks a second, one at a time, over 100,000 existing keys in turn. More is better. Tidegate uses a " +
+      "token bucket, and rate-limiter-flexible its fixed window. `checkNow` is Tidegate's check without a " +
+      "promise.",
     args: ["100000", "allow"],
   },
-  { title: "In memory, 1 key", how: "The same loop on one key.", args: ["1", "allow"] },
+  {
+    title: "In memory, 1 key",
+    how: "Checks a second if all are for the same key. More is better.",
+    args: ["1", "allow"],
+  },
   {
     title: "In memory, 100,000 keys, all denied",
-    how: "The same loop if every decision is a denial. rate-limiter-flexible rejects its promise for each.",
+    how:
+      "Checks a second if every check is denied. More is better. rate-limiter-flexible reports a denial by " +
+      "rejecting its promise.",
     args: ["100000", "deny"],
   },
 ];

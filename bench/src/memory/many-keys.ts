@@ -54,7 +54,8 @@ export const manyKeysBenchmark: Benchmark = {
     };
     return (["growth", "churn"] as const).map((phase) => ({
       title: titles[phase],
-      how: "The longest processor time of the main thread for 100 new keys.",
+      how: "",
+      valuesTitle: "longest pause",
       measurements: results.map((result) => ({
         contender: result.contender,
         unit: "ms",

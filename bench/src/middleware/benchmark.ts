@@ -21,11 +21,7 @@ export const middlewareBenchmark: Benchmark = {
       while (starts.length < rounds) starts.push(await measureInTurn(options));
       yield {
         title: `Middleware in ${framework}`,
-        how:
-          "Time from the call of the middleware until it passes the request on, with the framework's own request and " +
-          "response, and without a socket. A fixed window in memory, 1,000 IPv4 clients, no denials. Each has its " +
-          "default key and headers: two RateLimit fields in Tidegate, three X-RateLimit fields in the other. " +
-          "Tidegate is slower with skip, a list of policies, a policy function or an async key, which need promises.",
+        how: `The time that each middleware adds to a request in ${framework}. Less is better.`,
         measurements: names.map((contender, index) => ({
           contender,
           unit: "µs",

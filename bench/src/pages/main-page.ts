@@ -4,6 +4,7 @@
 import type { Answer, Comparison, Run } from "../benchmark.ts";
 import { type Chart, describeChart } from "../report/chart.ts";
 import { NOISE, ratioBar, show } from "../report/figures.ts";
+import { anchorOf } from "../report/markdown.ts";
 import type { Section } from "../report/section.ts";
 import { summarizePromises } from "./promises-page.ts";
 
@@ -93,11 +94,4 @@ function describe({ work, other, ratio }: Comparison): string {
 
 function picture(chart: Chart, name: string): string {
   return `![${describeChart(chart)}](pictures/${name}.svg)`;
-}
-
-function anchorOf(title: string): string {
-  return title
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N} -]/gu, "")
-    .replaceAll(" ", "-");
 }

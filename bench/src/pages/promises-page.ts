@@ -1,23 +1,98 @@
 // The text of docs/measurements/promises.md. Each bound of the whole run is a promise to users.
 
+import type { Run } from "../benchmark.ts";
 import { verdictsTable } from "../report/markdown.ts";
 import { judge, type Section } from "../report/section.ts";
 
+/** The promise that the bounds of a benchmark test, by the benchmark's name, in the order of the page. */
+const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
+  exactness: {
+    title: "A limit in Redis is exact",
+    text:
+      "With `central`, Redis decides each request, so concurrent requests must not get past the limit. Two " +
+      "services receive a flood for one key, and must allow exactly as many requests as the limit permits. " +
+      "See [the test](tables.md#exactness).",
+  },
+  broadcast: {
+    title: "A large burst of checks is served",
+    text:
+      "An application checks 100,000 recipients of a message at once. Every check must be served, in clearly " +
+      "less time than rate-limiter-flexible needs. See [the test](tables.md#a-broadcast).",
+  },
+  "many-users": {
+    title: "Hybrid saves most of Redis' work",
+    text:
+      "With `hybrid`, each node decides most requests in memory, and reports them to Redis later. With a " +
+      "million users, Redis must need only a small part of the processor time (CPU) that it needs for *Lua " +
+      "INCR*, a minimal limiter that runs one script for each request. The latency at the 99th percentile " +
+      "(p99) must be lower too. See [the test](hybrid.md#many-users).",
+  },
+  "many-nodes": {
+    title: "Hybrid still saves work on many nodes",
+    text:
+      "The saving must last on 20 and 100 nodes, if each node may allow a key five units before it reports " +
+      "them (`minCredit: 5`). *Heavy users*, who exceed their limit, may get at most a quarter more than " +
+      "from the ideal. See [the test](hybrid.md#many-nodes).",
+  },
+  distance: {
+    title: "Hybrid works across regions",
+    text:
+      "Three regions share one store, with round trips of up to 250 ms. Hardly any request may *fail open*, " +
+      "which means that it is allowed because the store answered too late. A key that floods all regions may " +
+      "get a quarter more than its limit (`maxOvershoot: 0.25`), and each region must get a fair share of " +
+      "that. With `minCredit: 20`, even the farthest region must decide most requests in memory. See [the " +
+      "test](hybrid.md#distance).",
+  },
+  hybrid: {
+    title: "Hybrid stays close to the limit on busy keys",
+    text:
+      "If a few keys get all the traffic, the nodes may allow at most a quarter more than the ideal. They " +
+      "may send Redis at most one command for every ten requests. See [the test](hybrid.md#busy-keys).",
+  },
+  "everyday-limits": {
+    title: "Hybrid saves work under long limits",
+    text:
+      "Under limits such as 1,000 an hour, `hybrid` must save most updates in the store, and deny no " +
+      "caller who keeps to the limit. See [the test](everyday-limits.md).",
+  },
+  partition: {
+    title: "Gossip keeps its bounds if the network splits",
+    text:
+      "With `gossip`, nodes exchange their counts directly, without Redis. A simulator splits the network " +
+      "and kills a node. It checks that no key exceeds its [bound](bounds.md#gossip), and that the nodes " +
+      "recover. Each row names how often the nodes exchange counts, and the `partition` setting. See [the " +
+      "test](gossip.md#in-the-simulator).",
+  },
+  jobs: {
+    title: "Jobs start quickly with a distant Redis",
+    text:
+      "If their limit has room, scheduled jobs must not pile up behind the round trips to Redis. See [the " +
+      "test](jobs.md).",
+  },
+};
+
 /** Returns the page. */
-export function promisesPage(sections: readonly Section[], origin: string): string {
-  const verdicts = sections.flatMap(judge);
+export function promisesPage({ sections }: Run, origin: string): string {
+  const verdicts = Object.values(sections).flat().flatMap(judge);
   const passed = verdicts.filter(({ met }) => met).length;
   const blocks = [
     "# Promises, measured",
-    "Does Tidegate keep its [promises](../promises.md) under load? " +
-      `In the last run of the benchmarks, it met ${passed} of its ${verdicts.length} targets.`,
-    "Each row is one target. The column *check* names the scenario and the quantity, *bound* is the target, and " +
-      '*measured* is the figure of this run. A check with "÷" is a ratio: 0.5 × means half as much as the thing ' +
-      "after that sign. The *ideal* is a single, exact limiter that receives every request.",
-    `All figures are ${origin}. The scenarios are described on the pages about [hybrid](hybrid.md), ` +
-      "[gossip](gossip.md), and [speed and size](tables.md).",
-    verdictsTable(verdicts),
+    "Does Tidegate keep its [promises](../promises.md) under load? In the last run of the benchmarks, it " +
+      `met ${passed} of its ${verdicts.length} targets. Each section below states one promise, and lists the ` +
+      "targets that test it.",
+    'A quantity with "÷" is a ratio, so 0.5 × means half as much. The *ideal* is a single, exact limiter ' +
+      `that receives every request. Limits count *units*, and a request costs one. All figures are ${origin}.`,
   ];
+
+  for (const name of new Set([...Object.keys(PROMISES), ...Object.keys(sections)])) {
+    const own = (sections[name] ?? []).flatMap(judge);
+    if (own.length === 0) continue;
+    const { title, text } = PROMISES[name] ?? {
+      title: name,
+      text: `See \`npm run bench -- ${name}\`.`,
+    };
+    blocks.push(`## ${title}`, text, verdictsTable(own));
+  }
   return `${blocks.join("\n\n")}\n`;
 }
 

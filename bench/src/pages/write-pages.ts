@@ -4,18 +4,20 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Benchmark, Run } from "../benchmark.ts";
 import { drawChart } from "../report/chart.ts";
-import { sectionToMarkdown } from "../report/markdown.ts";
+import { foldVerdicts, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
 import { replacePart } from "../report/page.ts";
 import type { Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
 import { mainPage, ratiosChart, readmeTable } from "./main-page.ts";
 import { promisesPage } from "./promises-page.ts";
+import { requireGroups, tablesPage } from "./tables-page.ts";
 
 const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
 const README_PART = "ratios";
 
 /** Checks that the handwritten pages have their places, before a run takes its time. @throws if one is missing. */
 export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
+  requireGroups(benchmarks);
   withPart(root, "README.md", README_PART, "");
   for (const { name, page, excerpt } of benchmarks) {
     if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
@@ -36,19 +38,17 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
   for (const { name, chart } of answers) {
     write(root, `docs/pictures/benchmarks/${name}.svg`, drawChart(chart));
   }
-  write(root, "docs/measurements/promises.md", wrapProse(promisesPage(sections, SAME_RUN)));
-  const tables = [
-    "# Speed and size, measured",
-    `All tables are ${SAME_RUN}. Each contender has a process of its own.`,
-  ];
-  for (const benchmark of benchmarks) {
-    if (benchmark.page === undefined) {
-      tables.push(...sectionsOf(benchmark).map((section) => sectionToMarkdown(section, "##")));
-    } else {
-      writeTables(root, benchmark, `These tables are ${SAME_RUN}.`, sectionsOf(benchmark));
-    }
+  write(root, "docs/measurements/promises.md", wrapProse(promisesPage(run, SAME_RUN)));
+  write(root, "docs/measurements/tables.md", wrapProse(tablesPage(run)));
+  for (const benchmark of benchmarks.filter(({ page }) => page !== undefined)) {
+    writeTables(
+      root,
+      benchmark,
+      `These tables are ${SAME_RUN}.`,
+      sectionsOf(benchmark),
+      linkToVerdicts,
+    );
   }
-  write(root, "docs/measurements/tables.md", wrapProse(`${tables.join("\n\n")}\n`));
   write(root, "README.md", withPart(root, "README.md", README_PART, readmeTable(answers)));
 }
 
@@ -58,9 +58,11 @@ export function writeTables(
   { name, page, excerpt }: Benchmark,
   origin: string,
   sections: readonly Section[],
+  formatVerdicts = foldVerdicts,
 ): void {
   const path = `docs/measurements/${page}`;
-  const text = [origin, ...sections.map((section) => sectionToMarkdown(section))].join("\n\n");
+  const tables = sections.map((section) => sectionToMarkdown(section, formatVerdicts));
+  const text = [origin, ...tables].join("\n\n");
   write(root, path, withPart(root, path, name, text));
 
   if (excerpt !== undefined) {

@@ -5,16 +5,39 @@ import { judge, type Measurement, ratio, type Section, type Verdict } from "./se
 import { median } from "./statistics.ts";
 
 /** Writes one section under a heading: its method, its table and its bounds. */
-export function sectionToMarkdown(section: Section, level = "###"): string {
-  const blocks = [`${level} ${section.title}`, section.how, measurementsTable(section)];
+export function sectionToMarkdown(section: Section, formatVerdicts = verdictsTable): string {
+  const blocks = [`### ${section.title}`, section.how, measurementsTable(section)];
   blocks.push(...(section.remarks ?? []));
   const verdicts = judge(section);
-  if (verdicts.length > 0) blocks.push(verdictsTable(verdicts));
-  return blocks.join("\n\n");
+  if (verdicts.length > 0) blocks.push(formatVerdicts(verdicts));
+  return blocks.filter((block) => block !== "").join("\n\n");
 }
 
 export function verdictsTable(verdicts: readonly Verdict[]): string {
-  return table(["check", "bound", "measured", "result"], verdicts.map(verdictRow));
+  return table(["quantity", "target", "measured", "result"], verdicts.map(verdictRow));
+}
+
+/** Sums up verdicts of a whole run, which promises.md lists. */
+export function linkToVerdicts(verdicts: readonly Verdict[]): string {
+  return `[Targets](promises.md) met: ${countMet(verdicts)}.`;
+}
+
+/** Sums up verdicts that no other page lists, and folds their table away. */
+export function foldVerdicts(verdicts: readonly Verdict[]): string {
+  const summary = `<summary>Targets met: ${countMet(verdicts)}</summary>`;
+  return `<details>\n${summary}\n\n${verdictsTable(verdicts)}\n\n</details>`;
+}
+
+function countMet(verdicts: readonly Verdict[]): string {
+  return `${verdicts.filter(({ met }) => met).length} of ${verdicts.length}`;
+}
+
+/** Returns the anchor of a heading. */
+export function anchorOf(title: string): string {
+  return title
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N} -]/gu, "")
+    .replaceAll(" ", "-");
 }
 
 function verdictRow({ bound, value, unit, met }: Verdict): string[] {

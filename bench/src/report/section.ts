@@ -48,7 +48,7 @@ export interface Bound {
 /** One table of the report. */
 export interface Section {
   readonly title: string;
-  /** Describes the method. */
+  /** The caption: the quantity, whether more or less is better, and the method. Empty if the page has said it. */
   readonly how: string;
   /** Title of the values. Default: "median [min – max]". */
   readonly valuesTitle?: string;

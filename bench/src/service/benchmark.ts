@@ -89,13 +89,16 @@ async function* grpcSections(
   yield {
     title: "Service over gRPC",
     how:
-      "h2load repeats one call, 32 at once on each of 8 connections; for CheckLimits 2 at once. All servers decide " +
-      "in memory and allow. A server has one core, and the load generator another.",
+      "Calls a second under heavy load. More is better. h2load repeats one call, 32 at once on each of 8 " +
+      "connections. The Envoy rows use Envoy's rate limit API. In the last row, each call checks 100 keys, " +
+      "and each connection has 2 calls in flight.",
     ...(await measure(targets, effort)),
   };
   yield {
     title: "Service over gRPC, one call at a time",
-    how: "The same on one connection, each call after the answer to the one before.",
+    how:
+      "Calls a second on one connection, if each call waits for the answer to the previous one. More is " +
+      "better.",
     ...(await measure(await checks(ONE), effort)),
   };
 }
@@ -104,7 +107,7 @@ async function httpSection(service: TidegateProcess, crab: Peer, effort: Effort)
   const targets = [...httpTargets(service), throttlecrabHttpTarget(crab)];
   return {
     title: "Service over HTTP",
-    how: "h2load repeats one request on 32 connections of HTTP/1.1. The cores are as for gRPC.",
+    how: "Requests a second, while h2load repeats one request on 32 connections of HTTP/1.1. More is better.",
     ...(await measure(targets, effort)),
   };
 }
@@ -117,14 +120,17 @@ async function* respSections(ours: Peer, crab: Peer, effort: Effort): AsyncItera
   ];
   yield {
     title: "Service over the Redis protocol",
-    how: "redis-benchmark with 64 connections and 10,000 keys, without pipelines. The cores are as for gRPC.",
+    how:
+      "Commands a second from redis-benchmark, with 64 connections, 10,000 keys and no pipelines. More is " +
+      "better.",
     ...(await measure(targets(1), effort)),
   };
   yield {
     title: "Service over the Redis protocol, in pipelines",
     how:
-      "The same in pipelines of 16. throttlecrab writes each reply on its own, without TCP_NODELAY. So its pipelines " +
-      "wait for delayed acknowledgements of TCP, and the ratio does not compare processor time.",
+      "Commands a second in pipelines of 16. More is better. throttlecrab writes each reply separately and " +
+      "without `TCP_NODELAY`, so it spends much of this test waiting for TCP acknowledgements. The last " +
+      "column is therefore the fairer comparison.",
     ...(await measure(targets(16), effort)),
   };
 }

@@ -30,8 +30,9 @@ export const latencyBenchmark: Benchmark = {
       yield {
         title: `Service at ${count(PER_SECOND)} requests a second`,
         how:
-          `\`ghz --rps ${PER_SECOND} -n ${requests} -c 50\` over one gRPC connection, with 1,000 keys. The service, ` +
-          "Redis and the load generator share the machine. No call failed.",
+          "The time that Tidegate's service takes to answer under a steady load. Less is better. The load is " +
+          `\`ghz --rps ${PER_SECOND} -n ${requests} -c 50\` over one gRPC connection, with 1,000 keys. Here the ` +
+          "service, Redis and the load generator share the machine's cores. No call failed.",
         valuesTitle: "average latency",
         measurements: [
           await measure(requests, "in memory", "store: memory"),

@@ -50,7 +50,10 @@ export const startBenchmark: Benchmark = {
     }
     yield {
       title: "From start to ready",
-      how: "The service with a configuration file and the memory store. /readyz is polled every 2 ms.",
+      how:
+        "The time from starting the service until `/readyz` reports that it is ready. Less is better. The " +
+        "service has a configuration file and counts in memory, and we poll it every 2 ms. For comparison, the " +
+        "last row is a Node process that does nothing and exits.",
       measurements: Object.entries(times).map(([contender, values]) => ({
         contender,
         unit: "ms",

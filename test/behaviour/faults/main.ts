@@ -11,7 +11,7 @@ import { parseDuration } from "../../../packages/tidegate/src/options/duration.t
 import { FAULTS } from "./faults.ts";
 import { Nodes } from "./nodes.ts";
 import { COORDINATIONS, MODES, monotonicMs } from "./orders.ts";
-import { lineOf, type Row, rowsOf, tableOf } from "./rows.ts";
+import { lineOf, type Row, rowsOf, tablesOf } from "./rows.ts";
 import { type RunOptions, runFault } from "./run-fault.ts";
 
 const NODES = 3;
@@ -138,7 +138,7 @@ function writeTable(coordination: string, rows: readonly Row[]): void {
     `${NODES} nodes, ${asked} checks. Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
     `${cpus().length} × ${cpus()[0]?.model.trim() ?? "CPU"}.`;
   const after = rest.slice(rest.indexOf(TABLE_END));
-  writeFileSync(PAGE, `${before}${begin}\n\n${setup}\n\n${tableOf(rows)}\n\n${after}`);
+  writeFileSync(PAGE, `${before}${begin}\n\n${setup}\n\n${tablesOf(rows)}\n\n${after}`);
 }
 
 function elapsedSeconds(): string {

@@ -103,34 +103,53 @@ function outageSharesOf(run: Run, mode: OnStoreFailure): Record<string, number> 
   return Object.fromEntries(Object.entries(shares).map(([source, count]) => [source, count / all]));
 }
 
-const TABLE_HEAD =
-  "| fault | longest | stall | p99.9 | degraded | cache | wrong | probes | calls | connects | back | late |";
+/** Returns the highest value among the failure policies. */
+type Highest = (read: (row: Row) => number) => number;
 
-/** Writes a Markdown table with one line for each fault. A cell has the highest value among the failure policies. */
-export function tableOf(rows: readonly Row[]): string {
+/** The cells of a table, by the title of their column. */
+type Columns = Readonly<Record<string, (max: Highest) => string>>;
+
+const MAIN_COLUMNS: Columns = {
+  "wrong answers": (max) => max((row) => row.wrong.length).toFixed(0),
+  "slowest answer (ms)": (max) => max((row) => row.longestMs).toFixed(0),
+  "event loop stalled (ms)": (max) => max((row) => row.stallMs).toFixed(0),
+  "time to recover (ms)": (max) => max((row) => row.recoveredMs).toFixed(0),
+};
+
+const FURTHER_COLUMNS: Columns = {
+  "p99.9 beyond the timeout (ms)": (max) => max((row) => row.beyondMs).toFixed(0),
+  "answered by the failure policy": (max) => percent(max(degradedShareOf)),
+  "cached denials": (max) => percent(max((row) => row.degraded.cache ?? 0)),
+  "probes/s": (max) => max((row) => row.probesPerSecond).toFixed(1),
+  "calls/s": (max) => max((row) => row.callsPerSecond).toFixed(1),
+  "connection attempts/s": (max) => {
+    const connects = max((row) => row.connectsPerSecond);
+    return Number.isNaN(connects) ? "–" : connects.toFixed(1);
+  },
+  "units charged late": (max) => String(max((row) => row.takenUnanswered)),
+};
+
+/** Writes the main table as Markdown, and a folded one with the further figures. */
+export function tablesOf(rows: readonly Row[]): string {
+  return [
+    tableOf(rows, MAIN_COLUMNS),
+    "<details>\n<summary>More figures for each fault</summary>",
+    tableOf(rows, FURTHER_COLUMNS),
+    "</details>",
+  ].join("\n\n");
+}
+
+/** Writes a table with one line for each fault. A cell has the highest value among the failure policies. */
+function tableOf(rows: readonly Row[], columns: Columns): string {
   const titles = new Set(rows.map((row) => row.title));
   const lines = [...titles].map((title) => {
     const policies = rows.filter((row) => row.title === title);
-    const max = (read: (row: Row) => number) => Math.max(...policies.map(read));
-    const connects = max((row) => row.connectsPerSecond);
-    const cells = [
-      title,
-      max((row) => row.longestMs).toFixed(0),
-      max((row) => row.stallMs).toFixed(0),
-      max((row) => row.beyondMs).toFixed(0),
-      percent(max(degradedShareOf)),
-      percent(max((row) => row.degraded.cache ?? 0)),
-      max((row) => row.wrong.length),
-      max((row) => row.probesPerSecond).toFixed(1),
-      max((row) => row.callsPerSecond).toFixed(1),
-      Number.isNaN(connects) ? "–" : connects.toFixed(1),
-      max((row) => row.recoveredMs).toFixed(0),
-      max((row) => row.takenUnanswered),
-    ];
-    return `| ${cells.join(" | ")} |`;
+    const max: Highest = (read) => Math.max(...policies.map(read));
+    const cells = Object.values(columns).map((format) => format(max));
+    return `| ${title} | ${cells.join(" | ")} |`;
   });
-  const dashesUnderHead = TABLE_HEAD.replaceAll(/[^|]+/g, "---");
-  return [TABLE_HEAD, dashesUnderHead, ...lines].join("\n");
+  const head = `| fault | ${Object.keys(columns).join(" | ")} |`;
+  return [head, head.replaceAll(/[^|]+/g, "---"), ...lines].join("\n");
 }
 
 function degradedShareOf({ degraded }: Row): number {

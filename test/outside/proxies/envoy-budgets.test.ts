@@ -123,19 +123,25 @@ function endOf(unit: "day" | "year", seconds: string | null): string {
 
 /** The cases, by the first cell of their row. The header x-limit sets a limit through Envoy's metadata. */
 const CASES: Record<string, (send: Send) => Promise<string>> = {
-  "150 spent under a limit of 100 from metadata, which then goes": async (send) => {
+  "A caller spends 150 under a metadata limit of 100, then Envoy stops sending that limit": async (
+    send,
+  ) => {
     const before = await statuses(send, { tenant: "a", "x-limit": 100 }, 150, 1);
     return `${before}, ${await unitsLeft(send, { tenant: "a" })}`;
   },
-  "5,000 spent, then a limit of 6,000 from metadata": async (send) => {
+  "A caller spends 5,000, then gets a metadata limit of 6,000": async (send) => {
     await send({ tenant: "b" }, 5_000);
     return unitsLeft(send, { tenant: "b", "x-limit": 6_000 });
   },
-  "a fixed charge of 1 beside a charge that does not fit": async (send) => {
+  "One answer counts against the budget of 10 answers, and exceeds the token budget": async (
+    send,
+  ) => {
     await send({ tenant: "c", answers: "c" }, 5_000);
     return unitsLeft(send, { answers: "c" });
   },
-  "two fixed charges of 1 under a limit of 0 from metadata": async (send) => {
+  "Two requests count against the budget of 10 answers, under a metadata limit of 0": async (
+    send,
+  ) => {
     const before = await statuses(send, { answers: "d", "x-limit": 0 }, undefined, undefined);
     return `${before}, ${await unitsLeft(send, { answers: "d" })}`;
   },
@@ -145,11 +151,11 @@ const CASES: Record<string, (send: Send) => Promise<string>> = {
   },
   "`x-ratelimit-reset` of an unused budget": async (send) =>
     endOf("year", (await send({ tenant: "f" })).headers.get("x-ratelimit-reset")),
-  "shadow mode, with answers of 600": async (send) =>
+  "In shadow mode, each answer costs 600 tokens": async (send) =>
     `${await statuses(send, { trial: "g" }, 600, 600, 600)}, ${await unitsLeft(send, { trial: "g" })}`,
-  "shadow mode, with a limit of 100 from metadata": (send) =>
+  "In shadow mode, an answer exceeds a metadata limit of 100": (send) =>
     statuses(send, { trial: "h", "x-limit": 100 }, 600, 600),
-  "answers of 500": (send) => statuses(send, { tenant: "i" }, 500, 500, 500, 500),
+  "Each answer costs 500 tokens": (send) => statuses(send, { tenant: "i" }, 500, 500, 500, 500),
 };
 
 /** Reads from Tidegate's metrics how many requests it has allowed and denied. */
@@ -180,7 +186,9 @@ describe("budgets, beside envoyproxy/ratelimit", () => {
     });
   }
 
-  compare("no limits yet, with `failClosed`", (send) => statuses(send, { tenant: "z" }, 1));
+  compare("The service has not received its limits yet, and Envoy has `failClosed`", (send) =>
+    statuses(send, { tenant: "z" }, 1),
+  );
 
   describe("with limits", () => {
     beforeAll(() => services.setLimits("YEAR", YEAR_SECONDS));
@@ -206,7 +214,9 @@ describe("budgets, beside envoyproxy/ratelimit", () => {
         await services.setLimits("MONTH", MONTH_SECONDS);
       });
 
-      compare("a used limit gets another unit", (send) => statuses(send, { calls: "k" }, 1));
+      compare("A limit is used up, then its window changes from a year to a month", (send) =>
+        statuses(send, { calls: "k" }, 1),
+      );
     });
   });
 });

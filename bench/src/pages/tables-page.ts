@@ -1,0 +1,114 @@
+// The text of docs/measurements/tables.md: an introduction, the contents, and the tables in groups.
+
+import type { Benchmark, Run } from "../benchmark.ts";
+import { anchorOf, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
+
+const INTRODUCTION = [
+  "This page has the figures behind the [benchmarks](../benchmarks.md), from the same run. Read that " +
+    "page for the conclusions and the machine, and use this one to look up a number.",
+  "## How to read a table",
+  "Each row is a *contender*: Tidegate in some configuration, or another rate limiter. Each runs in a " +
+    "process of its own. A *check* asks whether one request is allowed. Unless a caption says otherwise, " +
+    "the limits are so high that no check is denied.",
+];
+
+const LEGEND = [
+  "- **median [min – max]** is the median of several rounds, followed by the lowest and the highest " +
+    "round.",
+  "- **this ÷ X** divides the row's figure by that of contender X. So 2.00 × means twice as fast in a " +
+    "table of rates, but twice as slow in a table of times. Ratios are taken within each round, so they " +
+    "can differ a little from the ratio of two medians.",
+  "- **In flight** is the number of checks that run at the same time.",
+  "- **CPU** is processor time, and less is always better.",
+  "- **p50** and **p99** are latencies: half of the checks, and 99 % of them, took at most this long.",
+];
+
+/** The parts of the page. Each has the tables of some benchmarks, and a text that applies to all of them. */
+const GROUPS = [
+  {
+    title: "The library with Redis",
+    benchmarks: ["central", "instructions", "batching", "broadcast"],
+    text:
+      "Checks that run at the same time share one call to Redis, so Tidegate's speed depends on how many are " +
+      "in flight. On a Cluster, each key needs a call of its own.",
+  },
+  {
+    title: "The library in memory",
+    benchmarks: ["memory"],
+    text:
+      "Without a store, a check never leaves the process. These tables measure a loop that does nothing but " +
+      "check.",
+  },
+  {
+    title: "Middleware",
+    benchmarks: ["middleware"],
+    text:
+      "We time each middleware from its call until it passes the request on, with the framework's own " +
+      "request and response but no socket. Each counts 1,000 IPv4 clients in a fixed window in memory, and " +
+      "uses its default key and headers. Tidegate sets two `RateLimit` fields, and the others three " +
+      "`X-RateLimit` fields.\n\nTidegate is slower than shown here if you use `skip`, a list of policies, " +
+      "a policy function or an async key, because those need promises.",
+  },
+  {
+    title: "A limit shared by two processes",
+    benchmarks: ["exactness"],
+    text: "This test measures correctness instead of speed: do concurrent requests get past a limit in Redis?",
+  },
+  {
+    title: "Algorithms and kinds of calls",
+    benchmarks: ["algorithms", "calls"],
+    text: "These tables compare Tidegate with itself, to show how much your choice of algorithm or call costs.",
+  },
+  {
+    title: "The service",
+    benchmarks: ["service", "latency"],
+    text:
+      "The service is Tidegate as a separate server. throttlecrab and gubernator are other such servers. In " +
+      "the comparisons, each server counts in memory and has one core, and the load generator has " +
+      "another.\n\n**The ratios in this group put Tidegate first:** they divide the rate of the first row by " +
+      "that of each other row. So 2.00 × beside throttlecrab means that Tidegate is twice as fast, and 0.50 " +
+      "× that it is half as fast.",
+  },
+  {
+    title: "Memory use and start-up time",
+    benchmarks: ["size", "start"],
+    text:
+      "A *key* is the thing that you limit, such as a user. Multiply its bytes by the number of your active " +
+      "keys to estimate the memory that you need.",
+  },
+];
+
+/** Checks that each benchmark without a page of its own is in a group. @throws if one is not. */
+export function requireGroups(benchmarks: readonly Benchmark[]): void {
+  const grouped = GROUPS.flatMap((group) => group.benchmarks);
+  for (const { name, page } of benchmarks) {
+    if (page === undefined && !grouped.includes(name))
+      throw new Error(`the benchmark ${name} needs a page, or a group in tables-page.ts`);
+  }
+}
+
+/** Returns the page. */
+export function tablesPage(run: Run): string {
+  const link = (title: string) => `[${title}](#${anchorOf(title)})`;
+  const contents: string[] = [];
+  const body: string[] = [];
+  for (const { title, benchmarks, text } of GROUPS) {
+    const sections = benchmarks.flatMap((name) => run.sections[name] ?? []);
+    contents.push(`- **${link(title)}**`, ...sections.map((one) => `  - ${link(one.title)}`));
+    body.push(
+      `## ${title}`,
+      text,
+      ...sections.map((one) => sectionToMarkdown(one, linkToVerdicts)),
+    );
+  }
+
+  const blocks = [
+    "# Speed and size, measured",
+    ...INTRODUCTION,
+    LEGEND.join("\n"),
+    "## Contents",
+    contents.join("\n"),
+    ...body,
+  ];
+  return `${blocks.join("\n\n")}\n`;
+}
