@@ -14,7 +14,11 @@ import (
 const firstCallTimeout = time.Second
 
 // An exchange is the sending of one request that has left the queue. It tries endpoints in order, within one timeout.
-// If no reply comes in time, the rules in overload.go decide whether that is an outage or an overload.
+//
+// Without a reply, it ends in one of two ways:
+//   - as an outage, in which the policy's fallback decides, and may allow the request;
+//   - as an overload (errOverload), which is a denial. This is for a request that is late because of a burst of calls,
+//     since a flood must not switch its own limit off. overload.go has the rules that recognize a burst.
 type exchange struct {
 	remote    *remote
 	body      []byte
@@ -42,10 +46,11 @@ func (r *remote) exchange(
 // tryEndpoints fails over to the next endpoint as long as there is time, and no call can be charged twice.
 func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 	r := x.remote
+	// If another call has failed while this one was queued, and no reply has come since, its timeout is already running.
 	start, hasQueuedInOutage := r.timeoutStart(x.queuedAt)
 
 	for _, e := range endpoints {
-		if hasQueuedInOutage && x.isShedUnsent(e, start) {
+		if hasQueuedInOutage && x.mustDenyBeforeSending(e, start) {
 			return reply{}, errOverload
 		}
 		if !r.claimCall(e) {
@@ -72,7 +77,7 @@ func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 // tryEndpoint makes one attempt. Its circuit counts the result, unless that is errOverload.
 func (x *exchange) tryEndpoint(e *endpoint, deadline time.Time) (reply, error) {
 	r := x.remote
-	replacesProbe := e.circuit.IsOpen()
+	wasKnownDown := e.circuit.IsOpen()
 	sentAt := time.Now()
 
 	ctx, stop := async.WithMovingDeadline(deadline, func(extensions int) (time.Duration, error) {
@@ -86,21 +91,30 @@ func (x *exchange) tryEndpoint(e *endpoint, deadline time.Time) (reply, error) {
 		r.recordResult(e, sentAt, nil)
 		return received, nil
 	}
+
+	// The deadline itself has found an overload. That says nothing about the endpoint, so nothing is recorded.
 	if errors.Is(timeoutCause, errOverload) {
 		return reply{}, errOverload
 	}
-	if hasTimedOut := timeoutCause != nil; hasTimedOut && x.mayHaveCausedOutage(e) {
-		r.failedAt.setNow()
+
+	// The endpoint is silent, but a flood of this request's key may be the cause. So its circuit stays as it is.
+	hasTimedOut := timeoutCause != nil
+	if hasTimedOut && x.mayHaveCausedOutage(e) {
+		r.warnQueuedCalls()
 		return reply{}, errOverload
 	}
 
-	// An open circuit is known to fail, so a call that replaces its probe says nothing new to the queued calls.
-	if !replacesProbe {
-		r.failedAt.setNow()
+	// The endpoint has failed. That is news to the queued calls only if its circuit was still closed.
+	if !wasKnownDown {
+		r.warnQueuedCalls()
 	}
 	r.recordResult(e, sentAt, err)
 	return reply{}, err
 }
+
+// warnQueuedCalls records that a call has failed. Until the next reply, the wait of the queued calls then counts
+// towards their timeout, so that they do not time out one after another.
+func (r *remote) warnQueuedCalls() { r.failedAt.setNow() }
 
 // isSafeToResend reports whether a failed attempt has certainly charged nothing.
 func (x *exchange) isSafeToResend(err error) bool {

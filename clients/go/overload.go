@@ -8,7 +8,7 @@ package tidegate
 //
 // There is a rule for each stage of a request:
 //   - in the queue: hasQueuedTooLong, and timeoutStart for the time that it has left;
-//   - before it is sent: isShedUnsent;
+//   - before it is sent: mustDenyBeforeSending;
 //   - at its deadline: extendDeadline;
 //   - after a timeout: mayHaveCausedOutage.
 
@@ -49,8 +49,8 @@ func (r *remote) isUrgent(queuedAt time.Time) bool {
 	return hasQueuedInOutage || r.hasQueuedTooLong(queuedAt)
 }
 
-// isShedUnsent reports whether a request that has queued in an outage is denied instead of being sent.
-func (x *exchange) isShedUnsent(e *endpoint, silentSince time.Time) bool {
+// mustDenyBeforeSending reports whether a request that has queued in an outage ends with errOverload at once.
+func (x *exchange) mustDenyBeforeSending(e *endpoint, silentSince time.Time) bool {
 	// Otherwise, the whole backlog of a burst would fail open as soon as the service stalls for one timeout.
 	isTimeUp := time.Since(silentSince) >= x.remote.timeout
 	return x.mayHaveCausedOutage(e) || (isTimeUp && x.wasUpDuringBurst(e))

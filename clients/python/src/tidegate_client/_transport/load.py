@@ -42,8 +42,8 @@ class TimeoutStart(NamedTuple):
     """When the timeout of a batch has begun, and what follows from that."""
 
     at: float
-    must_not_fail_open: bool
-    """If so, and if the batch is in a burst, it is denied without being sent."""
+    is_denied_in_burst: bool
+    """Whether the batch is denied without being sent, if it is in a burst."""
 
 
 class LoadMonitor:
@@ -84,12 +84,12 @@ class LoadMonitor:
         # Normally, the timeout bounds only the silence of the service, and not the wait in the queue.
         silent_since = max(batch.queued_at, self._answered_at)
         if not self.has_failed_since(silent_since):
-            return TimeoutStart(monotonic(), must_not_fail_open=False)
+            return TimeoutStart(monotonic(), is_denied_in_burst=False)
 
         # A call ahead has failed. The wait then counts, so that the queued calls do not time out one after another.
         # But that must not let the whole backlog of a burst fail open, nor a hot key, which may be the cause.
         is_time_up = monotonic() >= silent_since + batch.timeout
-        return TimeoutStart(silent_since, must_not_fail_open=batch.is_hot or is_time_up)
+        return TimeoutStart(silent_since, is_denied_in_burst=batch.is_hot or is_time_up)
 
     def current_deadline(self, endpoint: Endpoint, batch: Batch, deadline: float) -> float:
         """Return the deadline of a batch in flight. In a burst, each answer to another call restarts its timeout."""

@@ -6,11 +6,16 @@ from http import HTTPStatus
 from .._catalog import Catalog
 from .._errors import TidegateError, UnavailableError
 from .._requests import Json
+from .connections import NotSentError
 
 MAX_BYTES = 500_000
 
 # The service would reject the whole batch for an infinite number, and that would open the circuit.
 _to_json = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
+
+
+class UnauthorizedError(NotSentError):
+    """The endpoint has rejected the credentials, and so has carried out no call."""
 
 
 def encode_call(method: str, body: Json) -> str:
@@ -29,6 +34,20 @@ def encode_batch(calls: list[str], timeout: float, catalog: Catalog | None) -> s
     version = _to_json(catalog["version"] if catalog else "")
     timeout_ms = round(timeout * 1000)
     return f'{{"ready":true,"timeoutMs":{timeout_ms},"catalogVersion":{version},"calls":[{",".join(calls)}]}}'
+
+
+def decode_response(status: int, body: bytes, call_count: int) -> Json:
+    """Return a response that has an answer for each call. Otherwise raise UnauthorizedError or ValueError."""
+    response: Json = json.loads(body) if body.startswith(b"{") else {}
+
+    answers = response.get("answers")
+    if status == HTTPStatus.OK and isinstance(answers, list) and len(answers) == call_count:
+        return response
+
+    message = f"HTTP {status}: {response.get('detail', 'the response is not from Tidegate')}"
+    if status == HTTPStatus.UNAUTHORIZED:
+        raise UnauthorizedError(message)
+    raise ValueError(message)
 
 
 def raise_for_problem(answer: Json) -> None:

@@ -6,13 +6,16 @@ A batch of calls goes through these steps:
 2. _try_endpoints() fails over from one endpoint to the next, as long as no call can be charged twice.
 3. _try_endpoint() posts the batch, and records the result in the circuit breaker of that endpoint.
 
-A call that gets no answer raises UnavailableError, or OverloadError if a burst of calls is the cause. LoadMonitor tells
-the two apart. All instants are readings of the monotonic clock, in seconds.
+A failed attempt has one of three results:
+
+- It timed out because of a burst of calls, as LoadMonitor judges it: OverloadError, which becomes a denial.
+- It certainly charged nothing (NotSentError, or a batch without calls): the next endpoint is tried.
+- It may have been carried out, or no endpoint is left: UnavailableError, after which the policy's fallback decides.
+
+All instants are readings of the monotonic clock, in seconds.
 """
 
-import json
 from functools import partial
-from http import HTTPStatus
 from http.client import HTTPException
 from ssl import SSLContext
 from time import monotonic
@@ -26,14 +29,18 @@ from .connections import Connections, NotSentError
 from .endpoint import Endpoint
 from .hot_keys import HotKeys, keys_of
 from .load import Batch, LoadMonitor
-from .protocol import encode_batch, encode_call, raise_for_problem
+from .protocol import UnauthorizedError, decode_response, encode_batch, encode_call, raise_for_problem
 from .queue_time import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, queued
 from .response import Deadline
 
 FIRST_CALL_SECONDS = 1
 """The minimum timeout of the first call to an endpoint, which must also connect."""
 
+MIDDLEWARE_METHOD = "guard"
+"""Only a middleware calls this method. Its user awaits an HTTP response, so it may queue only briefly."""
+
 CALL_FAILURES = (NotSentError, HTTPException, OSError, ValueError)
+"""The ways in which an attempt fails. ValueError stands for a response that is not a valid answer."""
 
 UNAVAILABLE = (
     "The Tidegate service at %s is unavailable (%s). Unless another endpoint answers, limits are not enforced as "
@@ -43,10 +50,6 @@ REJECTED = (
     "The Tidegate service at %s rejects the client (%s). Unless another endpoint answers, every call fails. Check the "
     "client's token or certificate."
 )
-
-
-class UnauthorizedError(NotSentError):
-    """The endpoint has rejected the credentials."""
 
 
 class Remote:
@@ -92,18 +95,7 @@ class Remote:
 
         `granted_by` is for a settlement or an extension: the URL that granted the reservation. It is tried first.
         """
-        # An asynchronous call has already waited for its thread, and that time counts too.
-        queued_at = queued.take() or monotonic()
-        is_middleware_call = method == "guard"
-        max_wait = MAX_MIDDLEWARE_SECONDS if is_middleware_call else MAX_QUEUE_SECONDS
-        batch = Batch(
-            data=encode_batch(calls, self._timeout, self.catalog),
-            call_count=len(calls),
-            timeout=self._timeout,
-            is_hot=is_hot,
-            queued_at=queued_at,
-            give_up_at=queued_at + max(max_wait, self._timeout),
-        )
+        batch = self._create_batch(calls, is_hot=is_hot, is_from_middleware=method == MIDDLEWARE_METHOD)
         queue = self._hot_queue if is_hot else self._normal_queue
 
         if granted_by:
@@ -112,8 +104,8 @@ class Remote:
             return self._try_endpoints(sorted(self._endpoints, key=lambda endpoint: endpoint.url != granted_by), batch)
 
         slot_count = max(len(calls), 1)  # a ping has no calls
-        with queue.hold_slots(slot_count, queued_at, batch.give_up_at, self._load.is_failing):
-            self._load.record_wait(queue, batch, waited=monotonic() - queued_at)
+        with queue.hold_slots(slot_count, batch.queued_at, batch.give_up_at, self._load.is_failing):
+            self._load.record_wait(queue, batch, waited=monotonic() - batch.queued_at)
             return self._try_endpoints(self._endpoints, batch)
 
     def close(self) -> None:
@@ -121,10 +113,23 @@ class Remote:
         for endpoint in self._endpoints:
             endpoint.close()
 
+    def _create_batch(self, calls: list[str], *, is_hot: bool, is_from_middleware: bool) -> Batch:
+        # An asynchronous call has already waited for its thread. The thread pool leaves the start of that in `queued`.
+        queued_at = queued.take() or monotonic()
+        max_wait = MAX_MIDDLEWARE_SECONDS if is_from_middleware else MAX_QUEUE_SECONDS
+        return Batch(
+            data=encode_batch(calls, self._timeout, self.catalog),
+            call_count=len(calls),
+            timeout=self._timeout,
+            is_hot=is_hot,
+            queued_at=queued_at,
+            give_up_at=queued_at + max(max_wait, self._timeout),
+        )
+
     def _try_endpoints(self, endpoints: list[Endpoint], batch: Batch) -> tuple[str, list[Json]]:
-        timeout_start, must_not_fail_open = self._load.start_timeout(batch)
+        timeout_start, is_denied_in_burst = self._load.start_timeout(batch)
         for endpoint in endpoints:
-            if must_not_fail_open and self._load.is_in_burst(endpoint, batch):
+            if is_denied_in_burst and self._load.is_in_burst(endpoint, batch):
                 raise OverloadError
             if not self._claim_call(endpoint):
                 continue
@@ -137,11 +142,9 @@ class Remote:
 
             try:
                 return endpoint.url, self._try_endpoint(endpoint, batch, deadline)
-            except NotSentError:
-                continue
-            except CALL_FAILURES:
-                # The endpoint may have carried out the calls, so only an empty batch is sent again.
-                if batch.call_count > 0:
+            except CALL_FAILURES as error:
+                is_safe_to_resend = isinstance(error, NotSentError) or batch.call_count == 0
+                if not is_safe_to_resend:
                     break
         raise self._outage_error()
 
@@ -191,17 +194,10 @@ class Remote:
 
     def _post(self, endpoint: Endpoint, data: str, call_count: int, deadline: Deadline) -> list[Json]:
         status, body = endpoint.connections.post(data.encode(), deadline, self._timeout / 2)
-        response = json.loads(body) if body.startswith(b"{") else {}
-
-        answers = response.get("answers")
-        if status == HTTPStatus.OK and isinstance(answers, list) and len(answers) == call_count:
-            self.catalog = response.get("catalog", self.catalog)
-            return answers
-
-        message = f"HTTP {status}: {response.get('detail', 'the response is not from Tidegate')}"
-        if status == HTTPStatus.UNAUTHORIZED:
-            raise UnauthorizedError(message)
-        raise ValueError(message)
+        response = decode_response(status, body, call_count)
+        self.catalog = response.get("catalog", self.catalog)
+        answers: list[Json] = response["answers"]
+        return answers
 
     def _record_answer(self, endpoint: Endpoint) -> None:
         endpoint.succeeded()

@@ -7,6 +7,9 @@ Each round of its loop has these steps:
 2. Call the service, perhaps beside other jobs of its queue.
 3. End if it is allowed, or if it cannot wait out the denial. Otherwise record the denial, and pause.
 
+Each call has a hint, the `waiter` field. It tells the service how long the job has waited, and promises the longest
+pause before its next call. The service keeps the job's position among those of all processes for that long.
+
 "Waiting for a turn" in clients/README.md specifies the protocol.
 """
 
@@ -19,6 +22,7 @@ from .._results import Decision
 from .queues import WaitQueues
 from .reply import Reply
 from .send_window import Sender
+from .wait_queue import WaitQueue
 from .waiter import Waiter
 from .waiter_hints import WaiterHints
 
@@ -77,9 +81,13 @@ class Job:
 
     def _call_until_decided(self) -> Steps:
         while True:
-            denial = yield from self._wait_in_queue()
-            if denial is not None:
-                return denial
+            expired_in = yield from self._wait_in_queue()
+            if expired_in is not None:
+                denial = self._give_up(expired_in)
+                if denial is not None:
+                    return denial
+                # The first job of the queue still awaits its answer, so the limits may have room for this job too.
+                # It makes one last call, from outside the queue.
             yield from self._wait_for_planned_call()
 
             time_left = self._time_left()
@@ -94,23 +102,25 @@ class Job:
                 return reply.decision
             yield self._back_off(reply, promised_pause)
 
-    def _wait_in_queue(self) -> Generator[float, None, Decision | None]:
-        """Wait while older jobs hold this one up. Return the denial with which it gives up, or None if it may call."""
+    def _wait_in_queue(self) -> Generator[float, None, WaitQueue | None]:
+        """Wait while older jobs hold this one up. Return None at its turn, or the queue in which it has expired."""
         waiter = self._waiter
         while True:
             wait = self._queues.line_up(waiter)
-            queue = waiter.queue
+            queue = waiter.queue  # line_up() may have moved the job
             if wait == 0 or queue is None:
                 return None
 
             self._raise_if_closed()
+            # A job ahead sets `final_denial` if its own denial shows that this job's turn would come too late.
             is_too_late = waiter.final_denial is not None or self._time_left() == 0
             if is_too_late:
-                break
+                return queue
             yield min(wait, self._time_left(), UNTIL_WOKEN_SECONDS)
 
-        # The queue has no denial while its first job awaits an answer. The limits may then have room for this job too,
-        # so it makes one last call from outside the queue.
+    def _give_up(self, queue: WaitQueue) -> Decision | None:
+        """Leave the queue. Report and return the denial that ends the job, or return None if there is none yet."""
+        waiter = self._waiter
         denial = queue.denial if waiter.final_denial is None else waiter.final_denial
         self._queues.leave(waiter)
         if denial is not None:
@@ -177,5 +187,5 @@ class Job:
 def _can_outwait(denial: Decision, time_left: float) -> bool:
     if denial.retry_after is None:
         return False
-    # A settlement may free held units at any moment, so their `retry_after` is only a hint.
+    # With `only_held`, open reservations hold the missing units. They may be settled at any moment, so any time helps.
     return time_left > (0 if denial.only_held else denial.retry_after)

@@ -18,7 +18,10 @@ from .waiter import QueueName, Waiter
 
 
 class WaitQueues:
-    """Moves jobs between queues, under one lock. A queue exists only while it has jobs."""
+    """Moves jobs between queues, under one lock. A queue exists only while it has jobs.
+
+    Only a job itself changes its `waiter.queue`, so it may read that field without the lock.
+    """
 
     def __init__(self) -> None:
         self.is_closed = False
@@ -28,9 +31,12 @@ class WaitQueues:
         self._lock = threading.RLock()
 
     def line_up(self, waiter: Waiter) -> float:
-        """Move a job to the queue in which older jobs hold it up, if there is one.
+        """Put a job into the right queue, and return the seconds until it may call the service.
 
-        Return the seconds until it may call the service, or infinity if it must wait to be woken.
+        - If older jobs hold it up at one of its keys, it moves to that queue. The result is then above 0, and is
+          infinite if the job must wait to be woken.
+        - Otherwise it is admitted, and the result is 0.
+        - A job that another one has ended stays where it is. It must not call, so the result is infinite.
         """
         with self._lock:
             if waiter.final_denial is not None:
@@ -71,7 +77,11 @@ class WaitQueues:
     def share_denial(self, first: Waiter, reply: Reply) -> None:
         """Also end the equal jobs right behind a job that gives up. Otherwise each would call only to be denied."""
         denial = reply.decision
-        if not first.queue or denial.only_held or denial.retry_after is None or denial.parts:
+        if not first.queue or denial.retry_after is None:
+            return
+        # Held units may return at any moment, and the denial of a list has parts that belong to this job alone.
+        applies_to_others = not denial.only_held and not denial.parts
+        if not applies_to_others:
             return
 
         allowed_at = reply.sent_at + denial.retry_after
