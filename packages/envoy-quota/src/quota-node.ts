@@ -6,8 +6,14 @@
 // - The tick runs four times a second. It answers the Envoys, and deletes what has expired.
 // - The exchange starts after each tick, report or change. It sends claims, reads the log and assigns shares, in
 //   rounds, until no claim has changed.
+//
+// For example, a report from an Envoy takes this way:
+// 1. Its EnvoyStream records the demand of each bucket, and marks the affected limits in the LimitTable as changed.
+// 2. The ClaimExchange sends new claims for those limits, and reads the log into OtherNodes.
+// 3. It then calls #assign(), which divides the limits and sends the new shares on each stream.
 
 import type { Timer } from "tidegate/internal";
+import { BucketMemory } from "./bucket-memory.ts";
 import { ClaimExchange } from "./claim-exchange.ts";
 import type { ClaimLog } from "./claim-log.ts";
 import type { DividedLimit } from "./divided-limit.ts";
@@ -34,22 +40,19 @@ export interface QuotaNodeOptions {
 /** Time between exchanges if nothing changes. */
 const TICK_MS = 250;
 const TICKS_PER_SWEEP = 4;
-const MAX_BYTES = 64 * 2 ** 20;
 
 /** Divides limits among the Envoys of all nodes with the same log. It works until `close`. */
 export class QuotaNode {
-  /** Number of reports of buckets for which memory was full. */
-  overflows = 0;
   readonly #options: QuotaNodeOptions;
   readonly #others: OtherNodes;
   readonly #jobs: JobQueue;
   readonly #limits: LimitTable;
   readonly #exchange: ClaimExchange;
+  readonly #memory: BucketMemory;
   readonly #streamOwner: StreamOwner;
   /** A closed stream stays until its last share has expired. */
   readonly #streams = new Set<EnvoyStream>();
   #openStreams = 0;
-  #usedBytes = 0;
   #cancelTick: (() => void) | undefined;
 
   constructor(options: QuotaNodeOptions) {
@@ -71,6 +74,7 @@ export class QuotaNode {
       limits: this.#limits,
       assign: () => this.#assign(),
     });
+    this.#memory = new BucketMemory(options.maxBytes);
     this.#streamOwner = this.#createStreamOwner();
     this.#jobs.run(this.#tick(0));
   }
@@ -78,6 +82,11 @@ export class QuotaNode {
   /** Set while the log is unavailable. */
   get failure(): { readonly cause: unknown } | undefined {
     return this.#exchange.failure;
+  }
+
+  /** Number of reports of buckets for which memory was full. */
+  get overflows(): number {
+    return this.#memory.overflows;
   }
 
   /** Number of buckets that have a share. */
@@ -110,9 +119,7 @@ export class QuotaNode {
     return {
       now: () => this.#options.timer.now(),
       admitBucket: (key, bytes) => this.#admitBucket(key, bytes),
-      free: (bytes) => {
-        this.#usedBytes -= bytes;
-      },
+      free: (bytes) => this.#memory.free(bytes),
       equalShare: () => this.#findEqualShare(),
       markChanged: (id) => this.#scheduleRoundFor(id),
       run: (job) => this.#jobs.run(job),
@@ -131,12 +138,8 @@ export class QuotaNode {
 
   /** Reserves memory for a bucket, and returns the limit of its key; undefined if memory is full. */
   #admitBucket(key: QuotaKey, bytes: number): DividedLimit | undefined {
-    if (this.#usedBytes + bytes > (this.#options.maxBytes ?? MAX_BYTES)) {
-      this.overflows += 1;
-      return undefined;
-    }
-    this.#usedBytes += bytes;
-    return this.#limits.getOrCreate(key);
+    const fits = this.#memory.reserve(bytes);
+    return fits ? this.#limits.getOrCreate(key) : undefined;
   }
 
   #scheduleRoundFor(id: string): void {

@@ -1,5 +1,8 @@
 // Three independent rules for the shares of a limit: which share each Envoy should have, what it gets at first if there
 // is no room, and whether a new share is worth a message. They change nothing; DividedLimit applies them.
+//
+// A member is one token bucket of one Envoy, and a newcomer is a member that still waits for its first full share.
+// Envoy reports every few seconds, and each report is answered with an assignment. Any other message is an extra one.
 
 import { type Claim, type Member, WHOLE } from "./shares.ts";
 
@@ -53,9 +56,13 @@ export function firstShare(
   { state, rateOnLostStream }: Member,
   { target, reservedOnAllNodes, perSecond }: FirstShareContext,
 ): number {
-  const overdraft = Math.min(OVERDRAFT * target, (1 + OVERDRAFT) * WHOLE - reservedOnAllNodes);
+  const overdraftLeft = (1 + OVERDRAFT) * WHOLE - reservedOnAllNodes;
+  const fromOverdraft = Math.min(OVERDRAFT * target, overdraftLeft);
   const earlierShare = state === "returned" ? toShare(rateOnLostStream, perSecond) : 0;
-  return Math.max(1, Math.floor(Math.min(target, Math.max(overdraft, earlierShare))));
+  const available = Math.max(fromOverdraft, earlierShare);
+
+  // A share never exceeds the target, and is never 0.
+  return Math.max(1, Math.floor(Math.min(target, available)));
 }
 
 function toShare(rate: number, wholeRate: number): number {
@@ -70,7 +77,7 @@ function toShare(rate: number, wholeRate: number): number {
 const LARGE_CHANGE = 0.1;
 /** A change by less than this fraction is not even sent to make room for a newcomer. */
 const SMALL_CHANGE = 0.01;
-/** From this fraction of its target on, a newcomer could get only small changes, which are not sent to it. */
+/** A newcomer is sent only large changes. With this fraction of its target, none is left, so it stops waiting. */
 const NEAR_TARGET = 1 - LARGE_CHANGE;
 /** Envoy rounds its tokens down at each change. So a change waits until it would have moved this many. */
 const MIN_MOVED_TOKENS = 2;
@@ -99,13 +106,25 @@ export function judgeChange(member: Member, share: number, round: Round): Verdic
     return difference > SMALL_CHANGE * member.share ? "send" : "skip";
   }
 
-  // A small change only goes along with an assignment that Envoy needs anyway.
   const movesTokens = countMovedTokens(member, difference, round) >= MIN_MOVED_TOKENS;
-  if (!isLarge) return movesTokens && member.needsAssignment ? "send" : "skip";
+  if (isLarge) return judgeLargeChange(member, round, { movesTokens });
 
-  // A large change may get a message of its own. If the limit is overdrawn, it does not wait for tokens.
-  if (!movesTokens && !round.isOverdrawn) return "postpone";
-  return member.needsAssignment || member.mayPush(round.nowMs) ? "send" : "postpone";
+  // A small change is not worth an extra message. It only goes along with an assignment that Envoy needs anyway.
+  return movesTokens && member.needsAssignment ? "send" : "skip";
+}
+
+/** A large change is never skipped, but it may have to wait. */
+function judgeLargeChange(
+  member: Member,
+  round: Round,
+  { movesTokens }: { movesTokens: boolean },
+): Verdict {
+  // Losing a token to Envoy's rounding is acceptable only if the limit is overdrawn.
+  const isDue = movesTokens || round.isOverdrawn;
+  if (!isDue) return "postpone";
+
+  const maySend = member.needsAssignment || member.mayPush(round.nowMs);
+  return maySend ? "send" : "postpone";
 }
 
 /** Returns the tokens that a difference in its share would have given or taken since the member's last change. */

@@ -143,7 +143,7 @@ test("the bound counts permits while they are held", () => {
     const bound: Bound = {
       histories: [history],
       excessOf: findExcess,
-      scope: "",
+      wording: "",
     };
     return judge({ startUs: 0 } as RunSetup, bound).held;
   };

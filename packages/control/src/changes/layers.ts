@@ -1,5 +1,12 @@
-// The rules by which run-time changes take precedence over the file. "Written" means written in the configuration file,
-// or in the code of an application.
+// The rules by which changes at run time take precedence over the configuration file. Here, "the file" also stands for
+// the code of an application that defines policies.
+//
+// The override of a key has two independent parts:
+// - its plan, such as "pro";
+// - an exception to that plan: a block, `unlimited`, or limits of its own.
+//
+// Each part comes from a change, or else from the file. So a temporary exception does not remove the plan, and a new
+// plan does not lift a block.
 
 import type { OverrideOptions } from "tidegate";
 import { applyEdits } from "./apply-edits.ts";
@@ -12,24 +19,20 @@ import {
 } from "./definitions.ts";
 import { digestOf } from "./file-policies.ts";
 
-/**
- * Returns the override in force for a key. It has two independent parts: the key's plan, and an exception such as a
- * block or a higher limit. Each comes from a change, or else from the file. So a temporary exception does not remove
- * the plan, and a new plan does not lift a block.
- */
+/** Returns the override in force for a key. */
 export function combineOverrides(
-  written: OverrideOptions | undefined,
+  inFile: OverrideOptions | undefined,
   changedPlan: OverrideOptions | undefined,
   changedException: OverrideOptions | undefined,
 ): OverrideOptions | undefined {
   if (changedException !== undefined) {
     const namesPlan = changedException.plan !== undefined;
-    return namesPlan ? changedException : addPlan(changedException, changedPlan ?? written);
+    return namesPlan ? changedException : addPlan(changedException, changedPlan ?? inFile);
   }
-  if (changedPlan === undefined) return written;
+  if (changedPlan === undefined) return inFile;
 
-  const hasWrittenException = written !== undefined && !isPlanOnly(written);
-  return hasWrittenException ? addPlan(written, changedPlan) : changedPlan;
+  const hasExceptionInFile = inFile !== undefined && !isPlanOnly(inFile);
+  return hasExceptionInFile ? addPlan(inFile, changedPlan) : changedPlan;
 }
 
 /** Puts an exception on top of a plan. */
@@ -44,36 +47,40 @@ function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined):
   return until === undefined ? combined : { ...combined, until };
 }
 
-/** Whether a change is about the override of a key: its plan, or the rest. */
-export function isAboutOverride({ kind }: ChangeTarget): boolean {
-  return kind === "override" || kind === "plan";
-}
-
-/** Returns the override that a change has set. */
-export function overrideSetBy({ key, after }: Change): OverrideOptions {
-  return { key: key!, ...(after as OverrideDefinition) };
-}
-
-export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
-  for (const change of changes) {
-    if (isAboutOverride(change)) yield change.key!;
-  }
-}
-
 /**
  * Whether a block of the key was added to the file after this change. That block wins, because the file is the only way
  * to block the key while Redis is down and changes cannot be removed.
  */
-export function isBlockedInFileSince({ fileDigest }: Change, written: ChangeValue): boolean {
-  return written !== null && "blocked" in written && digestOf(written) !== fileDigest;
+export function isBlockedInFileSince({ fileDigest }: Change, inFile: ChangeValue): boolean {
+  return inFile !== null && "blocked" in inFile && digestOf(inFile) !== fileDigest;
 }
 
 /** Returns the policy that results from the value of a change; undefined if it edits a policy that does not exist. */
 export function policyAfterChange(
   value: ChangeValue,
-  written: PolicyDefinition | undefined,
+  inFile: PolicyDefinition | undefined,
 ): PolicyDefinition | undefined {
-  if (value === null) return written;
+  // A change of a policy has one of three values: null to return to the file, a whole definition, or edits.
+  if (value === null) return inFile;
   if (!("edits" in value)) return value as PolicyDefinition;
-  return written === undefined ? undefined : applyEdits(written, value).definition;
+  return inFile === undefined ? undefined : applyEdits(inFile, value).definition;
+}
+
+// Reading the changes of overrides
+
+/** Whether a change is about the override of a key: its plan or its exception. */
+export function isAboutOverride({ kind }: ChangeTarget): boolean {
+  return kind === "override" || kind === "plan";
+}
+
+/** Returns the override that a change has set. The change must be about an override, and must not remove it. */
+export function overrideSetBy({ key, after }: Change): OverrideOptions {
+  return { key: key!, ...(after as OverrideDefinition) };
+}
+
+/** Yields the keys whose overrides these changes are about. Such a change always has a key. */
+export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
+  for (const change of changes) {
+    if (isAboutOverride(change)) yield change.key!;
+  }
 }

@@ -5,8 +5,10 @@
 //   traffic    for the dashboard. It ranks keys, and starts anew every ten seconds.
 //   requests   a single number, by which the busiest policies are chosen each minute.
 //
-// onDecision() and quotaReported() count requests, and so move all three. A request may also take units from other
-// policies than that of its decision. alsoCharged() and addEnvoyUsage() add those to the traffic of such policies.
+// A request counts once, under the policy of its decision, and that updates all three records. If it has checked
+// several policies, it also appears in the traffic of the others, but not in their request counts.
+//
+// onDecision() and alsoCharged() are hooks of the library, which gives them their names.
 
 import type { Cost, Decision } from "tidegate";
 import { isCounted } from "tidegate";
@@ -88,8 +90,11 @@ export class RequestCounters {
     return this.#watched.series();
   }
 
+  // Counting requests
+
   /**
-   * Runs for each request, so it looks up the policy and hashes the key only once.
+   * Counts the request of a decision. This runs for each request, so it looks up the policy and hashes the
+   * key only once.
    * @param byUnit the cost in all units, if the request has several.
    */
   onDecision(decision: Decision, cost = 1, byUnit?: Cost): void {
@@ -119,35 +124,8 @@ export class RequestCounters {
     }
   }
 
-  /** If a request checks several policies, its decision may name another policy than the one in shadow mode. */
-  #countShadowDenials(decision: Decision): void {
-    for (const part of decision.parts ?? [decision]) {
-      if (!part?.shadow) continue;
-      this.count("shadow_denied", part.policy);
-      this.#trafficOf(part.policy).wouldDeny(part.key);
-    }
-  }
-
-  /** A hook of the library: a list of requests has charged this key too, besides the one in its decision. */
-  alsoCharged(policy: string, key: string, cost: number): void {
-    this.#trafficOf(policy).allow(key, hashOf(key), cost);
-  }
-
-  /**
-   * Adds the units of one check within a request from Envoy, which onDecision() has not counted.
-   * @param isAllowed whether it belongs to an allowed request, which counts under another policy.
-   */
-  addEnvoyUsage(decision: Decision, units: number, isAllowed: boolean): void {
-    const { policy, key } = decision;
-    if (isAllowed && decision.shadow) this.#countShadowDenials(decision);
-
-    const spent = isCounted(decision) ? units : 0;
-    const requests = isAllowed ? 1 : 0;
-    if (requests > 0 || spent > 0) this.#trafficOf(policy).allow(key, hashOf(key), spent, requests);
-  }
-
-  /** Adds the requests that an Envoy has decided by its quota. */
-  quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
+  /** Counts the requests that an Envoy has decided by itself, within the quota that we assigned to it. */
+  onQuotaReport(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
     const policy = this.#watched.find(name);
     policy.requests += allowed + denied;
     policy.counts.quota.allowed += allowed;
@@ -155,9 +133,34 @@ export class RequestCounters {
 
     const units = allowed * QUOTA_COST;
     if (allowed > 0) policy.ensureTraffic().allow(key, hashOf(key), units, allowed);
-    if (denied > 0)
+    if (denied > 0) {
       policy.ensureTraffic().deny(key, hashOf(key), QUOTA_LIMIT_NAME, QUOTA_COST, denied);
+    }
   }
+
+  // Adding to the traffic of a policy, for a request that counts under another one
+
+  /** Adds a key that a list of requests has charged, besides the key in its decision. */
+  alsoCharged(policy: string, key: string, cost: number): void {
+    this.#trafficOf(policy).allow(key, hashOf(key), cost);
+  }
+
+  /** Adds one check of an allowed request from Envoy. The key's traffic gets a request, and the units that it spent. */
+  addAllowedCheck(decision: Decision, units: number): void {
+    const { policy, key } = decision;
+    if (decision.shadow) this.#countShadowDenials(decision);
+
+    const spent = isCounted(decision) ? units : 0;
+    this.#trafficOf(policy).allow(key, hashOf(key), spent, 1);
+  }
+
+  /** Adds the units that a check from Envoy has spent, but no request: that was denied, or is already counted. */
+  addSpentUnits(decision: Decision, units: number): void {
+    const { policy, key } = decision;
+    if (isCounted(decision) && units > 0) this.#trafficOf(policy).allow(key, hashOf(key), units, 0);
+  }
+
+  // Counting other events
 
   /** Counts an event that has only a metric, such as an eviction. */
   count(name: CounterName, policy: string): void {
@@ -168,6 +171,15 @@ export class RequestCounters {
 
   answeredLate(decision: Decision): void {
     this.count("late_answers", decision.policy);
+  }
+
+  /** If a request checks several policies, its decision may name another policy than the one in shadow mode. */
+  #countShadowDenials(decision: Decision): void {
+    for (const part of decision.parts ?? [decision]) {
+      if (!part?.shadow) continue;
+      this.count("shadow_denied", part.policy);
+      this.#trafficOf(part.policy).wouldDeny(part.key);
+    }
   }
 
   #trafficOf(policy: string): Traffic {

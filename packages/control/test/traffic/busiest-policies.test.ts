@@ -123,7 +123,7 @@ test("quota requests of the other policies are summed", () => {
   const { telemetry } = createNode();
   const names = ["p0", ...POLICY_NAMES.slice(-2)];
 
-  for (const name of names) telemetry.quotaReported(name, "ann", { allowed: 2, denied: 1 });
+  for (const name of names) telemetry.onQuotaReport(name, "ann", { allowed: 2, denied: 1 });
 
   // "p0" has its own series, so only the last two policies are summed.
   assert.deepEqual(telemetry.series().get("(other)")!.quota, { allowed: 4, denied: 2 });

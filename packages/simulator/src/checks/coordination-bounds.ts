@@ -1,5 +1,9 @@
 // How many units each coordination may allow, as docs/measurements/bounds.md states it. Each function describes one
-// bound, and lets `judge` compare the allowed requests of a finished run with it.
+// bound, and lets `judge` compare the allowed requests of a finished run with it. A bound has three parts:
+//
+//   histories   the lists of allowed requests that must each keep the bound
+//   excessOf    by how many units the requests of one key exceed what a limit may allow
+//   wording     the end of the verdict's sentence, such as "on each node"
 //
 // If `regions` splits a limit, each region's share is at least 1, so the shares may add up to more than the limit.
 // Every bound on all nodes together tolerates that `regionSurplus`.
@@ -22,7 +26,10 @@ export interface Totals {
   readonly idealUnits: number;
   /** By counter, units whose debit is missing in the store because of a failover. */
   readonly lostUnits: ReadonlyMap<string, number>;
-  /** How much of `maxOvershoot` moved between nodes that joined or left. A moved share can be spent twice. */
+  /**
+   * The nodes divide `maxOvershoot` among them, and divide it anew when one joins or leaves. This is the fraction of it
+   * that changed hands in the run. Both the old and the new owner may have spent that part.
+   */
   readonly movedShares?: number;
 }
 
@@ -46,7 +53,7 @@ export function judgeLocal({ setup, allowed, allowedUnits, idealUnits }: Finishe
   return judge(setup, {
     histories: [allowed],
     excessOf: findExcess,
-    scope: isAlone ? "on the single node, as in the ideal" : "on each node",
+    wording: isAlone ? "on the single node, as in the ideal" : "on each node",
   });
 }
 
@@ -57,16 +64,19 @@ export function judgeFallbacks(setup: RunSetup, fallbacks: readonly AllowedPart[
   const excessOf = (wholeLimit: CompiledLimit, requests: readonly AllowedPart[]) => {
     const { node } = requests[0]!;
     const nodes = isShare ? countSharing(setup, node).min : 1;
-    const limit = partOfLimit(limitInRegion(setup, wholeLimit, node), 1, nodes);
+    const nodeLimit = partOfLimit(limitInRegion(setup, wholeLimit, node), 1, nodes);
+    const { limit: capacity } = nodeLimit;
 
     // An unused share allows one request of any cost, which could otherwise never pass.
     const largestCost = requests.reduce((max, { cost }) => Math.max(max, cost), 0);
-    const oversizedCost = isShare && largestCost > limit.limit ? largestCost : 0;
-    return findExcess(limit, requests, oversizedCost);
+    const oversizedCost = isShare && largestCost > capacity ? largestCost : 0;
+    return findExcess(nodeLimit, requests, oversizedCost);
   };
 
-  const scope = `${isShare ? "in the share of" : "on"} a node without the store`;
-  return judge(setup, { histories: [fallbacks], excessOf, scope });
+  const wording = isShare
+    ? "in the share of a node without the store"
+    : "on a node without the store";
+  return judge(setup, { histories: [fallbacks], excessOf, wording });
 }
 
 /** All nodes together stay within the limits, by the store's clock. Units that a failover lost may be used again. */
@@ -77,7 +87,7 @@ export function judgeCentral({ setup, allowed, degradedUnits }: FinishedRun): Ch
   return judge(setup, {
     histories: [onLastServer, ...onFailedServers],
     excessOf: (limit, requests) => findExcess(limit, requests, regionSurplus(setup, limit)),
-    scope: `on all nodes together${describeExceptions(totalLost, degradedUnits)}`,
+    wording: `on all nodes together${describeExceptions(totalLost, degradedUnits)}`,
   });
 }
 
@@ -123,32 +133,26 @@ function judgeCredit(run: FinishedRun, maxDebtOf: DebtLookup): CheckResult {
     const first = requests[0]!;
     const debt = (1 + movedShares) * maxDebtOf(first);
     const lostInFailovers = lostUnits.get(nameOfPart(first)) ?? 0;
+    // These units are tolerated once in the whole run, and not in each window.
     const oneTimeUnits = debt + regionSurplus(setup, limit) + lostInFailovers;
     return findCreditExcess(limit, requests, { maxOvershoot, oneTimeUnits });
   };
 
   const history = allowed.filter((part) => maxDebtOf(part) > 0);
-  return judge(setup, { histories: [history], excessOf, scope: describeCreditScope(run) });
+  return judge(setup, { histories: [history], excessOf, wording: describeCreditBound(run) });
 }
 
-function describeCreditScope({ setup, lostUnits, degradedUnits }: FinishedRun): string {
-  const { minCredit } = setup.configuration.policy;
-  const options = minCredit > 0 ? "maxOvershoot and minCredit" : "maxOvershoot";
-  const exceptions = describeExceptions(sum(lostUnits.values()), degradedUnits);
-  return `on all nodes together, plus ${options}${exceptions}`;
-}
-
-/** The bound of gossip depends on the traffic, so the verdict also has the excess over the limits themselves. */
+/**
+ * With gossip, a node learns of the others' requests only after a lag, and may allow too much meanwhile. How much
+ * depends on the traffic, so the verdict also reports the excess over the limits themselves.
+ */
 export function judgeGossip(run: FinishedRun, bound: GossipBound): CheckResult {
   const { setup, allowed } = run;
   const excesses = listExcessesOverLimits(run);
-  const largest = formatUnits(Math.floor(Math.max(0, ...excesses.map(({ units }) => units))));
-  const credit = setup.configuration.policy.takesCredit ? " or on credit" : "";
-
   const verdict = judge(setup, {
     histories: [allowed],
     excessOf: (limit, requests) => bound.findExcess(limit, requests, requests[0]!.policy),
-    scope: `on nodes that reach each other, plus units within the lag${credit}; the largest excess was ${largest}`,
+    wording: describeGossipBound(setup, excesses),
   });
   return { ...verdict, excesses };
 }
@@ -167,12 +171,27 @@ function listExcessesOverLimits({ setup, allowed }: FinishedRun) {
   });
 }
 
+function sumCosts(requests: readonly AllowedPart[]): number {
+  return sum(requests.map(({ cost }) => cost));
+}
+
+// The wording of the verdicts
+
+function describeCreditBound({ setup, lostUnits, degradedUnits }: FinishedRun): string {
+  const { minCredit } = setup.configuration.policy;
+  const options = minCredit > 0 ? "maxOvershoot and minCredit" : "maxOvershoot";
+  const exceptions = describeExceptions(sum(lostUnits.values()), degradedUnits);
+  return `on all nodes together, plus ${options}${exceptions}`;
+}
+
+function describeGossipBound(setup: RunSetup, excesses: readonly { units: number }[]): string {
+  const largest = formatUnits(Math.floor(Math.max(0, ...excesses.map(({ units }) => units))));
+  const credit = setup.configuration.policy.takesCredit ? " or on credit" : "";
+  return `on nodes that reach each other, plus units within the lag${credit}; the largest excess was ${largest}`;
+}
+
 function describeExceptions(totalLost: number, degradedUnits: number): string {
   const lost = totalLost === 0 ? "" : `, plus ${formatUnits(totalLost)} lost in a failover`;
   if (degradedUnits === 0) return lost;
   return `${lost}; the failure policy allowed ${formatUnits(degradedUnits)} more`;
-}
-
-function sumCosts(requests: readonly AllowedPart[]): number {
-  return sum(requests.map(({ cost }) => cost));
 }

@@ -28,7 +28,7 @@ export interface Bound {
   /** Returns the largest excess over the bound. It gets the requests of one `accountOf`. */
   readonly excessOf: (limit: CompiledLimit, requests: readonly AllowedPart[]) => Excess;
   /** The end of the sentence in the verdict, such as "on each node". */
-  readonly scope: string;
+  readonly wording: string;
 }
 
 interface Violation extends Excess {
@@ -41,7 +41,7 @@ export function judge({ startUs }: RunSetup, bound: Bound): CheckResult {
   const worst = findWorstViolation(bound);
   if (worst === undefined) {
     const keys = new Set(bound.histories.flat().map(({ group, key }) => `${group} ${key}`));
-    const detail = `${formatCount(keys.size, "key")} within the limits ${bound.scope}`;
+    const detail = `${formatCount(keys.size, "key")} within the limits ${bound.wording}`;
     return { check: "bound", held: true, detail };
   }
 
@@ -49,7 +49,7 @@ export function judge({ startUs }: RunSetup, bound: Bound): CheckResult {
   return {
     check: "bound",
     held: false,
-    detail: `${JSON.stringify(key)} was allowed ${formatUnits(units)} beyond limit ${limitName} ${bound.scope}`,
+    detail: `${JSON.stringify(key)} was allowed ${formatUnits(units)} beyond limit ${limitName} ${bound.wording}`,
     atMs: (trueUs - startUs) / 1_000,
   };
 }

@@ -1,5 +1,12 @@
 // Prepares a reload of the configuration file. It does everything that can fail, and puts nothing in force, so an
 // invalid file changes nothing.
+//
+// A policy's build is the result of applying the run-time changes to its definition. Each policy has one of two fates:
+// - The file adds, edits or removes it: it is built anew.
+// - Its definition is the same: it keeps its build, unless that does not fit the new rules.
+// A policy that an application has published from its code counts as the same, unless the file now defines it.
+//
+// The functions are generators, so that a large file does not block the event loop.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { optionError } from "tidegate/internal/options";
@@ -9,8 +16,9 @@ import type { PolicyRules } from "../policy-rules.ts";
 import { type BuildContext, buildPolicy, type PolicyBuild } from "./policy-build.ts";
 
 interface Reload {
-  /** The policies of the new file, and the demands of its frontends. */
+  /** The policies of the new file. */
   readonly policies: Readonly<Record<string, PolicyOptions>>;
+  /** What the frontends of the new file require of the policies, such as that one exists. */
   readonly rules: PolicyRules;
   /** The builds in force. */
   readonly current: ReadonlyMap<string, PolicyBuild>;
@@ -27,7 +35,7 @@ interface ReloadPlan {
 
 /** @throws TidegateError INVALID_OPTION if the file does not fit the running service. */
 export function* planReload(context: BuildContext, reload: Reload): Steps<ReloadPlan> {
-  const { policies, rules, current, defaultPolicy } = reload;
+  const { policies, current, defaultPolicy } = reload;
   if (defaultPolicy !== undefined && !Object.hasOwn(policies, defaultPolicy)) {
     const expected = `a set that still includes the defaultPolicy "${defaultPolicy}" (removing it needs a restart)`;
     throw optionError("policies", expected, Object.keys(policies));
@@ -36,21 +44,38 @@ export function* planReload(context: BuildContext, reload: Reload): Steps<Reload
   const plan: ReloadPlan = { builds: [], changed: [] };
   const names = new Set([...Object.keys(policies), ...current.keys(), ...context.log.policies()]);
   for (const name of names) {
-    const old = current.get(name);
-    const options = Object.hasOwn(policies, name) ? policies[name] : undefined;
-    const { file, isChanged } = yield* indexAndCompare(name, options, old?.file);
-    if (isChanged) plan.changed.push(name);
-
-    const isRemoved = isChanged && file === undefined;
-    if (isRemoved) checkRemoval(name, reload);
-
-    const kept = isChanged ? undefined : yield* keepIfValid(old, rules);
-    const build =
-      kept ?? (yield* buildPolicy(context, { name, file, rules }, { isNewFile: isChanged }));
+    const { build, isChanged } = yield* planPolicy(context, reload, name);
     plan.builds.push(build);
+    if (isChanged) plan.changed.push(name);
     yield;
   }
   return plan;
+}
+
+function* planPolicy(
+  context: BuildContext,
+  reload: Reload,
+  name: string,
+): Steps<{ build: PolicyBuild; isChanged: boolean }> {
+  const { policies, rules, current } = reload;
+  const oldBuild = current.get(name);
+  const options = Object.hasOwn(policies, name) ? policies[name] : undefined;
+  const { definition, isChanged } = yield* indexAndCompare(name, options, oldBuild?.file);
+
+  if (!isChanged && oldBuild?.policy !== undefined) {
+    const canStay = yield* oldBuild.canStayUnder(rules);
+    if (canStay) return { build: oldBuild, isChanged };
+  }
+
+  const isRemoved = isChanged && definition === undefined;
+  if (isRemoved) checkRemoval(name, reload);
+
+  const build = yield* buildPolicy(
+    context,
+    { name, file: definition, rules },
+    { isNewFile: isChanged },
+  );
+  return { build, isChanged };
 }
 
 /** Throws if a frontend needs the policy. To the rules, a policy without options is one that is being removed. */
@@ -58,28 +83,18 @@ function checkRemoval(name: string, { rules, defaultCoordination }: Reload): voi
   rules.validate({ name, options: undefined, coordination: defaultCoordination });
 }
 
-/** Returns the build in force, if it has a policy that also fits the new rules. */
-function* keepIfValid(
-  old: PolicyBuild | undefined,
-  rules: PolicyRules,
-): Steps<PolicyBuild | undefined> {
-  if (old?.policy === undefined) return undefined;
-  const canStay = yield* old.canStayUnder(rules);
-  return canStay ? old : undefined;
-}
-
-/** Indexes the new options of a policy. One that an application has published stays, unless the file replaces it. */
+/** Returns the definition of a policy after the reload, or undefined if it has none, and whether that is a change. */
 function* indexAndCompare(
   name: string,
   options: PolicyOptions | undefined,
   old: FilePolicy | undefined,
-): Steps<{ file: FilePolicy | undefined; isChanged: boolean }> {
+): Steps<{ definition: FilePolicy | undefined; isChanged: boolean }> {
   const wasPublished = old?.published !== undefined;
   if (options === undefined) {
-    if (wasPublished) return { file: old, isChanged: false };
-    return { file: undefined, isChanged: old !== undefined };
+    if (wasPublished) return { definition: old, isChanged: false };
+    return { definition: undefined, isChanged: old !== undefined };
   }
 
-  const file = yield* indexPolicy(name, options);
-  return { file, isChanged: wasPublished || file.digest !== old?.digest };
+  const definition = yield* indexPolicy(name, options);
+  return { definition, isChanged: wasPublished || definition.digest !== old?.digest };
 }

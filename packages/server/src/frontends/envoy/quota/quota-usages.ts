@@ -87,7 +87,7 @@ export class QuotaUsages {
     access.require(caller, CALLS.check.permission, match.policy);
 
     const key = countedKey(match.key);
-    node.telemetry.quotaReported(match.policy, key, counts);
+    node.telemetry.onQuotaReport(match.policy, key, counts);
     if (counts.denied > 0) node.telemetry.denialLog?.addQuota(match.policy, key, counts.denied);
     return this.#keys.create(match.policy, match.key);
   }

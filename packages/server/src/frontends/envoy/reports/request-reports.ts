@@ -51,12 +51,12 @@ export class RequestReports {
 
   /** Shows the call in its policy's traffic as allowed, although the request counts under another policy. */
   #addAllowedUse(call: DecidedCall): void {
-    this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), true);
+    this.#telemetry.addAllowedCheck(call.decision, chargedUnits(call));
   }
 
   /** Adds the units of a charge to its policy's traffic, but no request. */
   #addUnitsOnly(call: DecidedCall): void {
-    this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), false);
+    this.#telemetry.addSpentUnits(call.decision, chargedUnits(call));
   }
 
   #countRequest(call: DecidedCall, isAllowed: boolean): void {
