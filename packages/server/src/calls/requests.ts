@@ -1,17 +1,11 @@
 // The schemas of the inputs of the calls. They validate the names and types of fields, and leave their ranges to the
 // limiter, except for `ttlMs`. `about` and `resource` add keywords for the OpenAPI document, which are not enforced.
 
-import type { CheckRequest, Cost, Limit } from "tidegate";
-import {
-  MAX_ID_LENGTH,
-  MAX_KEY_LENGTH,
-  MAX_LIMITS,
-  MAX_LIST_REQUESTS,
-  MAX_RECORD_MS,
-  MAX_UNITS,
-} from "tidegate/internal/options";
+import type { CheckRequest } from "tidegate";
+import { MAX_LIST_REQUESTS } from "tidegate/internal/options";
 import * as v from "valibot";
 import { about, flag, optionalOf, resource } from "../base/json-schemas.ts";
+import { boundedList, callId, cost, duration, key, limits } from "./request-fields.ts";
 
 /** The most requests in one call of `checkEach`, or in one batch of calls. */
 export const MAX_BATCH = 1_000;
@@ -19,8 +13,6 @@ export const MAX_BATCH = 1_000;
  * The maximum size of a call that has limits, a batch or a reservation. It has room for the longest key with escapes.
  */
 export const MAX_CALL_BYTES = 524_288;
-/** The most fields of an object whose names are free: a cost such as { tokens: 5, images: 1 }, or a limit. */
-export const MAX_MEMBERS = 64;
 
 /** The fields of one request, or a list of requests. */
 export type CallInput = {
@@ -35,72 +27,23 @@ export function singleOf({ policy, key, cost, plan, limits }: CallInput): CheckR
   return { policy, key: key!, cost, plan, limits };
 }
 
-/** A list of at most `maxItems`. */
-export function boundedList<Item extends v.GenericSchema>(
-  item: Item,
-  maxItems: number,
-  noun: string,
-) {
-  const list = about(v.array(item, `a list of at most ${maxItems} ${noun}`), { maxItems });
-  return list as v.GenericSchema<unknown, readonly v.InferOutput<Item>[]>;
-}
-
-/** Whether a value is an object with at most MAX_MEMBERS values, which all pass the test. */
-function isMapOf(value: unknown, isMember: (member: unknown) => boolean): boolean {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
-  const members = Object.values(value);
-  return members.length <= MAX_MEMBERS && members.every(isMember);
-}
-
-const isNumber = (value: unknown) => typeof value === "number";
-const isCost = (value: unknown) => isNumber(value) || isMapOf(value, isNumber);
-const isOption = (value: unknown) => typeof value !== "object";
-
-const AMOUNT = { type: "integer", minimum: 0, maximum: MAX_UNITS };
-const COST = 'a whole number, or one for each unit such as { "tokens": 1200 }';
-
-export const cost = about(v.custom<Cost>(isCost, COST), {
-  title: "Cost",
-  anyOf: [AMOUNT, { type: "object", additionalProperties: AMOUNT }],
-  description:
-    "A number counts for every limit; a request has 1 by default. An object has an amount for each unit: limits " +
-    "without a unit then count 1",
-});
-
-const limit = v.custom<Limit>(
-  (value) => isMapOf(value, isOption),
-  'a limit such as { "algorithm": "token-bucket", "capacity": 100, "refill": "10/s" }',
-);
-
-export const limits = boundedList(about(limit, { $ref: "#/$defs/Limit" }), MAX_LIMITS, "limits");
-
-const key = about(v.string("a string"), {
-  minLength: 1,
-  maxLength: MAX_KEY_LENGTH,
-  description: "Key to count for, such as user:42",
-});
-
-export const id = about(v.string("a string"), {
-  minLength: 1,
-  maxLength: MAX_ID_LENGTH,
-  description: "Id of the call or reservation. A retry with the same id is charged once",
-});
-
-/** JSON must have a string. The type also allows the milliseconds that gRPC passes to the same calls. */
-const duration = (description: string) =>
-  about(v.string('a duration such as "30s"'), description) as v.GenericSchema<
-    unknown,
-    string | number
-  >;
+// Requests for one key
 
 export const keyRequest = resource("KeyRequest", {
   policy: optionalOf(
     v.string("a policy's name"),
-    "If missing or unknown, the default policy of the service is used, if it has one",
+    "The name of the policy. If it is missing or unknown, the service uses its default policy, if it has " +
+      "one.",
   ),
   key,
-  plan: optionalOf(v.string("a plan's name"), "A plan of the policy. Needs the permission choose"),
-  limits: optionalOf(limits, "Limits instead of a plan. Needs the permission choose"),
+  plan: optionalOf(
+    v.string("a plan's name"),
+    "The plan of the policy whose limits apply. This needs the permission `choose`.",
+  ),
+  limits: optionalOf(
+    limits,
+    "Limits to apply instead of those of a plan. This needs the permission `choose`.",
+  ),
 });
 
 export const plainRequest = resource("PlainRequest", {
@@ -113,22 +56,25 @@ export const requestQuery = v.strictObject(v.omit(plainRequest, ["limits"]).entr
 
 export const requestWithId = resource("RequestWithId", {
   ...plainRequest.entries,
-  id: v.optional(id),
+  id: v.optional(callId),
 });
+
+// Checking and reading, for one key or for a list
 
 export const checkEachRequest = resource("CheckEachRequest", {
   requests: boundedList(requestWithId, MAX_BATCH, "requests"),
 });
 
-export const requests = about(boundedList(plainRequest, MAX_LIST_REQUESTS, "requests"), {
+export const requestList = about(boundedList(plainRequest, MAX_LIST_REQUESTS, "requests"), {
   minItems: 1,
 });
 
-const ONE_OR_LIST = "The fields of one request, with at least its key; or else `requests`";
+const ONE_OR_LIST =
+  "Send either the fields of one request, of which `key` is required, or a list in `requests`.";
 
 export const checkRequest = resource(
   "CheckRequest",
-  { ...requestWithId.entries, key: v.optional(key), requests: v.optional(requests) },
+  { ...requestWithId.entries, key: v.optional(key), requests: v.optional(requestList) },
   ONE_OR_LIST,
 );
 
@@ -142,6 +88,8 @@ export const usageRequest = resource(
   ONE_OR_LIST,
 );
 
+// Reserving
+
 /**
  * A waiter is a request that its client queues, and sends again after each denial. The limiter remembers the position
  * of the oldest waiter of a key between its calls, so that the waiters of all processes are served in order.
@@ -152,33 +100,47 @@ export const usageRequest = resource(
 const waiter = resource(
   "Waiter",
   {
-    id: about(id, "Names the process, which keeps the order of its own requests"),
-    waitedMs: about(v.number("a number"), "How long the request has waited"),
+    id: about(
+      callId,
+      "An id of the client, the same in all its calls. The service orders the waiters of different clients, " +
+        "and each client orders its own.",
+    ),
+    waitedMs: about(
+      v.number("a number"),
+      "The milliseconds for which the request has waited so far. Older waiters are served first.",
+    ),
     keepMs: about(
       boundedList(v.number("a number"), MAX_LIST_REQUESTS, "numbers"),
-      "By request: if the call is denied, the time until the next one, at most 10,000. With 0, it keeps no position",
+      "For each request, the longest pause in milliseconds before the client calls again after a denial, at " +
+        "most 10,000. The service keeps the waiter's position for that call. With 0, it keeps no position.",
     ),
-    deniedMs: optionalOf(v.number("a number"), "The time since its first denial"),
+    deniedMs: optionalOf(
+      v.number("a number"),
+      "The milliseconds since the request was first denied.",
+    ),
     leftMs: optionalOf(
       v.number("a number"),
-      "How much longer it may wait; by default for ever. A denial is reported if it ends the wait",
+      "The milliseconds for which the request may still wait; by default there is no bound. The service " +
+        "counts a denial only if it ends the wait.",
     ),
     waitsFor: optionalOf(
       v.string("a string"),
-      "The `limitName` of its last denial. It then keeps a position only at the limits with that unit",
+      "The `limitName` of the request's last denial. The waiter then keeps its position only at limits with " +
+        "the same unit as that one.",
     ),
-    // The last two are for a request that times out in its client's queue. The call only records that as a denial.
     deniedBy: optionalOf(
       v.string("a string"),
-      "It has given up behind others that wait for this limit. The call takes nothing, and reports a denial",
+      "Reports that the request gave up in the client's queue, behind others that wait for the limit of " +
+        "this name. The call then takes no units, and only records a denial.",
     ),
     turnMs: optionalOf(
       v.number("a number"),
-      "With `deniedBy`: the time until its turn would have come",
+      "Together with `deniedBy`, the milliseconds for which the request would still have had to wait.",
     ),
   },
-  "The caller waits after a denial, which then starts no `blockFor`. It yields to older waiters of other " +
-    "processes, and is denied until its slot in a leaky bucket is due",
+  "Marks a request that the client queues, and sends again after each denial. Such a denial does not " +
+    "start `blockFor`. Older waiters of other clients go first. Under a leaky bucket, the request is " +
+    "denied until its slot is due.",
 );
 
 export const reserveRequest = resource(
@@ -187,51 +149,44 @@ export const reserveRequest = resource(
     ...checkRequest.entries,
     ttl: v.optional(
       duration(
-        "Time to settle the reservation; by default the ttl of its concurrency limits, or else 1m",
+        "The time within which the reservation must be settled. The default is the `ttl` of its concurrency " +
+          "limits, or else 1m.",
       ),
     ),
     waiter: v.optional(waiter),
-    awaitsPermit: v.optional(flag("The caller asks again if only permits are lacking")),
-    // The client draws the id of the reservation, so it knows that id even if the response never arrives.
-    newId: optionalOf(id, "Without `id`: a random id, to settle a call whose answer is lost"),
+    awaitsPermit: v.optional(
+      flag(
+        "Set it to true if you will call again after a denial that is only for lack of concurrency permits. " +
+          "Such a denial is marked `provisional`.",
+      ),
+    ),
+    newId: optionalOf(
+      callId,
+      "A random id for the new reservation, used if there is no `id`. With it, you can settle the " +
+        "reservation even if the response is lost.",
+    ),
   },
   ONE_OR_LIST,
 );
 
+// Resetting and blocking a key
+
 export const resetRequest = resource("ResetRequest", {
   ...keyRequest.entries,
-  limit: optionalOf(v.string("a limit's id"), "The only limit to clear. A block then stays"),
-  previous: optionalOf(v.boolean("true or false"), "Also clears the total of the previous period"),
+  limit: optionalOf(
+    v.string("a limit's id"),
+    "The id of one limit to clear. The other limits, and any block of the key, then stay.",
+  ),
+  previous: optionalOf(
+    v.boolean("true or false"),
+    "If true, the total of the previous period is cleared too.",
+  ),
 });
 
 export const blockRequest = resource("BlockRequest", {
   ...keyRequest.entries,
   duration: duration(
-    "How long the key is denied: such as 4s, or the text of a Retry-After, which blocks for a day at most",
+    "How long the key is denied. Pass a duration such as 4s, or the value of a Retry-After header, which " +
+      "blocks for at most a day.",
   ),
 });
-
-const isTtl = (value: unknown) => isNumber(value) && value >= 0 && value <= MAX_RECORD_MS;
-
-export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${MAX_RECORD_MS}`), {
-  ...AMOUNT,
-  maximum: MAX_RECORD_MS,
-  description: "Milliseconds for which the reservation can be settled; 0 if it holds nothing",
-});
-
-/** A cost, or a list with a cost or null for each request. */
-const isUsed = (value: unknown) =>
-  Array.isArray(value)
-    ? value.length <= MAX_LIST_REQUESTS && value.every((cost) => cost === null || isCost(cost))
-    : isCost(value);
-
-const costReference = { $ref: "#/components/schemas/Cost" };
-
-export const used = about(
-  v.custom<Cost | (Cost | null)[]>(isUsed, `${COST}, or a list with one of these for each request`),
-  {
-    anyOf: [costReference, { type: "array", items: { anyOf: [costReference, { type: "null" }] } }],
-    description:
-      "The true cost of all requests, or a list with one for each. Null or a missing unit keeps the estimate",
-  },
-);

@@ -6,7 +6,8 @@ import { SOURCES } from "tidegate/internal/options";
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
-import { requests, ttlMs } from "./requests.ts";
+import { ttlMs } from "./request-fields.ts";
+import { requestList } from "./requests.ts";
 
 /** With `satisfies`, the compiler notices if a field is added to the library's type but not to its schema. */
 type EntriesOf<T> = { readonly [Name in keyof Required<T>]: v.GenericSchema<unknown, T[Name]> };
@@ -17,41 +18,48 @@ export const decisionEntries = {
   policy: text(),
   key: text(),
   limitName: text(
-    "The limit that decided: the one with the longest wait or, if all allowed the request, with the least remaining",
+    "The name of the limit that decided. In a denial, it is the limit with the longest wait; otherwise it " +
+      "is the one with the least remaining.",
   ),
-  limit: count("Capacity or count of the limit, in units"),
-  remaining: count("Units that can still be taken now"),
+  limit: count("The capacity or count of the limit, in units."),
+  remaining: count("The units that can still be taken now."),
   retryAfterMs: v.nullable(
     count(
-      "Milliseconds until the same request is allowed, if no other request comes first. 0 if it was allowed; " +
-        "null if no wait helps, because the cost is above the limit",
+      "The milliseconds until the same request is allowed, if no other request comes first. It is 0 if the " +
+        "request was allowed, and null if no wait helps because the cost is above the limit.",
     ),
   ),
   onlyHeld: v.optional(
     about(
       v.literal(true),
-      "Only in a denial: the request lacks permits, or units that reservations hold. retryAfterMs is " +
-        "then a short hint",
+      "True if the request was denied only because concurrency permits are in use, or because open " +
+        "reservations hold units. These may return at any moment, so `retryAfterMs` is only a hint.",
     ),
   ),
-  resetAfterMs: count("Milliseconds until the limit is unused again"),
+  resetAfterMs: count("The milliseconds until the whole limit is available again."),
   nextUnitAfterMs: v.optional(
     count(
-      "Only if an allowed request leaves nothing of a sliding window or log: milliseconds until its next unit",
+      "The milliseconds until the next unit is available. It is present only if an allowed request has used " +
+        "up a sliding window or a sliding log.",
     ),
   ),
-  delayMs: count("Milliseconds that an allowed request must wait; 0 except with leaky buckets"),
-  soft: flag("Whether the request was allowed above a soft limit"),
-  nearLimit: flag("Whether a limit is now used up to the nearLimit of the policy or more"),
-  shadow: flag("Whether only the shadow mode of the policy allowed the request. It took nothing"),
+  delayMs: count(
+    "The milliseconds that an allowed request must wait before it proceeds. It is 0 except under a leaky " +
+      "bucket.",
+  ),
+  soft: flag("Whether the request was allowed although it exceeds a soft limit."),
+  nearLimit: flag("Whether the use of a limit has reached the `nearLimit` of the policy."),
+  shadow: flag(
+    "Whether the request was allowed only because the policy is in shadow mode. Such a request takes no " +
+      "units.",
+  ),
   source: about(
     v.picklist(SOURCES),
-    "The origin of the decision. " +
-      "local: memory of this node. store: the shared store. cache: an earlier denial of the store that still holds. " +
-      "credit: memory of this node, which pays the store afterwards. " +
-      "If the store did not answer in time: fail-open (allowed and " +
-      "not counted), fail-closed (denied) or fallback (counted in this node's memory). overload: denied, because " +
-      "more calls arrived than the store can answer in time. Later versions may add values",
+    "Where the decision was made. `local`: in the memory of this node. `store`: in the shared store. " +
+      "`cache`: by an earlier denial of the store that still holds. `credit`: in the memory of this node, " +
+      "which charges the store afterwards. If the store did not answer in time, it is `fail-open` (allowed " +
+      "and not counted), `fail-closed` (denied) or `fallback` (counted in this node's memory). `overload`: " +
+      "denied because more calls arrived than the store can answer in time. Later versions may add values.",
   ),
 } satisfies EntriesOf<Omit<Decision, "limits" | "parts" | "crossed">>;
 
@@ -70,18 +78,21 @@ const problem = v.optional(
     "DenialProblem",
     {
       ...v.omit(problemDetails, ["field"]).entries,
-      instance: text("The id of this denial, for `tidegate explain` and the dashboard"),
+      instance: text(
+        "The id of this denial. You can look it up with `tidegate explain` or in the dashboard.",
+      ),
       "violated-policies": v.optional(listOf(text())),
     },
-    "Only in denials of check and reserve: problem details (RFC 9457) to pass on to the denied " +
-      "client. They do not show the key.",
+    "Problem details (RFC 9457) that you can pass on to the denied client; they do not show the key. They " +
+      "are present only in denials of check and reserve.",
   ),
 );
 
 const parts = v.optional(
   listOf(
     v.nullable(resource("PartDecision", decisionEntries)),
-    "Only for a list: the own decision of each request, in their order. After a denial, the others may be null",
+    "For a list of requests, the decision of each request, in the same order. If one is denied, the " +
+      "decisions of the others may be null.",
   ),
 );
 
@@ -91,22 +102,27 @@ const crossed = v.optional(
       policy: text(),
       key: text(),
       limitName: text(),
-      threshold: about(v.number(), "The share that was reached: 0.8 for 80%"),
+      threshold: about(
+        v.number(),
+        "The fraction of the limit that was reached, such as 0.8 for 80%.",
+      ),
       limit,
-      used: count("Spent units afterwards. They may exceed the limit"),
+      used: count("The units that are spent after this call. They may exceed the limit."),
       periodStart: text(
-        "In ISO 8601 and UTC. A sliding window or a log has the periods of a fixed window of its length",
+        "The start of the period, in ISO 8601 and UTC. A sliding window or log uses the periods of a fixed " +
+          "window of the same length.",
       ),
       periodEnd: text(),
     } satisfies EntriesOf<Crossing>),
-    "The `thresholds` that this call has reached, in any of its keys. Absent from the repeated answer to an `id`",
+    "The `thresholds` that this call has reached, for any of its keys. They are not reported again when a " +
+      "call is repeated with the same `id`.",
   ),
 );
 
 export const decision = resource(
   "Decision",
   { ...decisionEntries, crossed, parts, problem },
-  "All numbers come from one limit, read at one instant of one clock.",
+  "Says whether a request is allowed. All its numbers describe the same limit at the same instant.",
 );
 
 /** The result of `checkEach`. */
@@ -117,17 +133,21 @@ export const status = resource("Status", {
   ...decisionEntries,
   limits: listOf(
     limitStatus,
-    "Every limit of the policy. Only the one in limitName if an override blocks the key or makes it unlimited. Empty " +
-      "if the store did not answer",
+    "The state of every limit of the policy. If an override blocks the key or makes it unlimited, the " +
+      "list has only the limit in `limitName`. It is empty if the store did not answer.",
   ),
-  plan: v.optional(text("The plan of these limits")),
+  plan: v.optional(text("The plan from which the limits come.")),
   override: v.optional(
-    text("Only with the permission `read`: the key or pattern of the override that applies"),
+    text(
+      "The key or pattern of the override that applies. It is shown only to callers with the permission " +
+        "`read`.",
+    ),
   ),
   estimated: v.optional(
     about(
       v.literal(true),
-      "The numbers are estimates: nodes allow this key units on credit (maxOvershoot), and the count lacks some",
+      "True if the numbers are estimates. Nodes allow this key units on credit (`maxOvershoot`), and the " +
+        "store may not have counted all of them yet.",
     ),
   ),
 });
@@ -136,47 +156,65 @@ const limitUsage = resource("LimitUsage", {
   name: text(),
   unit: v.optional(text()),
   limit,
-  granted: v.optional(count("The part of the limit that comes from grants")),
+  granted: v.optional(count("The part of the limit that comes from grants.")),
   used: count(
-    "Units that checks and settlements have spent. In a window, they may exceed the limit",
+    "The units that checks and settlements have spent. In a window, they may exceed the limit.",
   ),
-  held: count("Units of open reservations, and permits. They may come back"),
+  held: count(
+    "The units that open reservations hold, or the concurrency permits in use. They may become available " +
+      "again.",
+  ),
   remaining,
   availableAt: v.optional(
     text(
-      "Only if used has reached the limit: when it has room for one unit again, in ISO 8601 and UTC",
+      "The time at which one unit is available again, in ISO 8601 and UTC. It is present only if `used` has " +
+        "reached the limit.",
     ),
   ),
-  resetAt: v.optional(text("Only if used is above 0: when the whole limit is available again")),
+  resetAt: v.optional(
+    text(
+      "The time at which the whole limit is available again. It is present only if `used` is above 0.",
+    ),
+  ),
   periodStart: v.optional(
-    text("Only for a fixed or calendar window: its start, in ISO 8601 and UTC"),
+    text("For a fixed or calendar window, the start of the current period, in ISO 8601 and UTC."),
   ),
   periodEnd: v.optional(text()),
-  previous: v.optional(count("Only with keepPrevious: the total of the period before")),
+  previous: v.optional(
+    count("The total of the previous period. It is present only if the limit has `keepPrevious`."),
+  ),
 } satisfies EntriesOf<LimitUsage>);
 
 const keyUsage = resource("KeyUsage", {
   policy: text(),
   key: text(),
-  plan: v.optional(text("The plan of these limits")),
-  limits: listOf(limitUsage, "Empty if an override makes the key unlimited"),
-  blocked: flag("Whether a block or an override denies the key, whatever it has left"),
+  plan: v.optional(text("The plan from which the limits come.")),
+  limits: listOf(
+    limitUsage,
+    "The usage of each limit. The list is empty if an override makes the key unlimited.",
+  ),
+  blocked: flag("Whether a block or an override denies the key, however many units it has left."),
   blockedUntil: v.optional(
-    text("When the key is no longer blocked, in ISO 8601 and UTC. Absent if that is never"),
+    text(
+      "The time at which the block ends, in ISO 8601 and UTC. It is absent if the block has no end.",
+    ),
   ),
   source: about(
     v.picklist(["store", "local", "gossip"]),
-    "store: the counts of all nodes. local: those of this node. gossip: this node's view of all",
+    "Where the counts come from. `store`: the shared counts of all nodes. `local`: the counts of this " +
+      "node alone. `gossip`: this node's view of the counts of all nodes.",
   ),
 } satisfies Record<keyof KeyUsage, unknown>);
 
 export const usages = resource("UsageResponse", {
-  usages: listOf(keyUsage, "One for each request, in their order"),
+  usages: listOf(keyUsage, "The usage for each request, in the same order."),
 });
 
 const room = resource("Room", {
-  jobs: count("How many more requests with the same cost fit, up to 256"),
-  gapUs: count("Microseconds that a leaky bucket keeps between two of them; 0 under other limits"),
+  jobs: count("How many more requests with the same cost the limits would allow now, up to 256."),
+  gapUs: count(
+    "The microseconds that a leaky bucket keeps between two such requests. It is 0 under other limits.",
+  ),
 });
 
 /**
@@ -185,17 +223,33 @@ const room = resource("Room", {
  */
 const queueEntries = {
   restMs: v.optional(
-    count("Only for a `waiter` behind an older one: the least pause before its next call"),
+    count(
+      "The minimum pause before the next call, in milliseconds. It is present only if a `waiter` is behind " +
+        "an older one of another client.",
+    ),
   ),
   stepUnits: v.optional(
-    count("Only for a denied `waiter`: after it, at most this many units pass every `stepUs`"),
+    count(
+      "For a denied `waiter`, the rate at which the requests behind it can pass: at most this many units " +
+        "every `stepUs`.",
+    ),
   ),
-  stepUs: v.optional(count("In microseconds. Absent if the limit has no known rate")),
+  stepUs: v.optional(
+    count(
+      "The interval for `stepUnits`, in microseconds. It is absent if the limit has no known rate.",
+    ),
+  ),
   room: v.optional(
-    listOf(room, "Only for an allowed `waiter`: the room for further jobs, for each request"),
+    listOf(
+      room,
+      "For an allowed `waiter`, the room that is left for further calls, with one item for each request.",
+    ),
   ),
   provisional: v.optional(
-    flag("Only with `awaitsPermit`: this denial is not reported, and starts no `blockFor`"),
+    flag(
+      "True if the call had `awaitsPermit`, and was denied only for lack of permits. Such a denial is not " +
+        "counted, and does not start `blockFor`.",
+    ),
   ),
 };
 
@@ -204,15 +258,16 @@ export const reservation = resource(
   {
     ...decision.entries,
     id: text(),
-    requests,
+    requests: requestList,
     ...queueEntries,
     ttlMs,
     permitTtlMs: count(
-      "Milliseconds until its first permit expires unless it is extended; 0 if it holds none. " +
-        "Above 0, always settle the reservation",
+      "The milliseconds until the first concurrency permit of the reservation expires, unless it is " +
+        "extended. It is 0 if the reservation holds no permit. If it is above 0, always settle the " +
+        "reservation.",
     ),
   },
-  "A decision that can be sent back to /v1/settle and /v1/extend",
+  "A decision that you can send back to /v1/settle and /v1/extend.",
 );
 
 export const settlement = resource("Settlement", {
@@ -220,15 +275,17 @@ export const settlement = resource("Settlement", {
   crossed,
   parts,
   settled: flag(
-    "False if the reservation does not exist, has expired or took nothing. An expired estimate stays charged",
+    "False if the reservation does not exist, has expired or took nothing. The estimate of an expired " +
+      "reservation stays charged.",
   ),
   pending: flag(
-    "Whether the store did not answer. The service then sends the settlement again, until the ttl ends",
+    "True if the store did not answer. The service then retries the settlement until the reservation's " +
+      "`ttl` ends.",
   ),
 });
 
 export const extended = resource("Extended", {
-  extended: flag("False if the reservation was no longer held"),
+  extended: flag("False if the reservation was no longer open, and so could not be extended."),
 });
 
 export const done = resource("Done", {});

@@ -13,63 +13,87 @@ import {
   time,
 } from "../base/json-schemas.ts";
 
-const shadowDenied = count("Over the limit in shadow mode; they also count as allowed");
+const shadowDenied = count(
+  "The number of requests that only shadow mode allowed. They are also included in `allowed`.",
+);
 
 /** The counts of a policy, in one step of the history or in the whole range. */
 const policyCounts = {
-  allowed: count("Allowed requests"),
-  denied: count("Denied requests"),
-  degraded: count("Answered by onStoreFailure; they also count as allowed or denied"),
+  allowed: count("The number of allowed requests."),
+  denied: count("The number of denied requests."),
+  degraded: count(
+    "The number of requests that `onStoreFailure` decided. They are also included in `allowed` or " +
+      "`denied`.",
+  ),
   shadowDenied,
   deniedBy: about(
     v.record(text(), v.number()),
-    'Denied requests by the name of the limit. Without a limit, the reason: "(fail-closed)"',
+    "The number of denied requests by the name of the limit. Denials that no limit decided are listed by " +
+      'their reason, such as "(fail-closed)".',
   ),
-  distinctKeys: count("An estimate, with a standard error of 9 %"),
+  distinctKeys: count("The estimated number of different keys, with a standard error of 9 %."),
 };
 
 /** The same for one key. If a cost has several units, such as tokens and images, `units` counts only the first. */
 const keyCounts = {
   units: about(
     v.number(),
-    "Units that the key took. Of a cost by unit, the first unit of the limits",
+    "The units that the key took. If a cost has several units, only the first unit of the limits is " +
+      "counted.",
   ),
-  allowed: count("Allowed requests"),
-  denied: count("Denied requests"),
+  allowed: count("The number of allowed requests."),
+  denied: count("The number of denied requests."),
   shadowDenied,
 };
 
 /** A key in the whole range: its counts, and the cause of its denials. */
 const keyEntries = {
-  key: text("In a history with history.keys: hashed, a hash, except for the key of the request"),
+  key: text(
+    "The key. If `history.keys` is `hashed`, a history shows a hash instead, except for the key in the " +
+      "query.",
+  ),
   ...keyCounts,
-  limitName: v.optional(text("The limit that denied most, as in deniedBy. Absent if none did")),
-  isMixed: v.optional(flag("True if some denials had another limit or reason")),
-  cost: optionalOf(v.number(), "The cost of the last request that this limit denied, in its unit"),
-  since: v.optional(time("Only in a history: the first denial in the range")),
+  limitName: v.optional(
+    text(
+      "The limit that denied the most requests, named as in `deniedBy`. It is absent if there was no " +
+        "denial.",
+    ),
+  ),
+  isMixed: v.optional(flag("True if some denials had another limit or reason than `limitName`.")),
+  cost: optionalOf(
+    v.number(),
+    "The cost of the last request that this limit denied, in the unit of the limit.",
+  ),
+  since: v.optional(time("In a history, the time of the key's first denial in the range.")),
 };
 
 export const rankedKey = resource(
   "RankedKey",
-  { ...keyEntries, count: count("The count by which this list is ranked") },
-  "A key, while it was among the top ones. Its counts may be too low, never too high",
+  { ...keyEntries, count: count("The count by which this list is ranked.") },
+  "The counts of a key for the time in which it was among the top keys. They may be too low, but never " +
+    "too high.",
 );
 
 /** The traffic of a policy in some period. */
 export const trafficEntries = {
   policy: text(),
   ...policyCounts,
-  mostDenied: listOf(rankedKey, "Up to 20 keys, by denied requests"),
-  mostShadowDenied: listOf(rankedKey, "By requests that only shadow mode allowed"),
-  mostUsed: listOf(rankedKey, "By units taken"),
+  mostDenied: listOf(rankedKey, "Up to 20 keys with the most denied requests."),
+  mostShadowDenied: listOf(
+    rankedKey,
+    "The keys with the most requests that only shadow mode allowed.",
+  ),
+  mostUsed: listOf(rankedKey, "The keys that took the most units."),
 };
 
 const policyHistory = resource("PolicyHistory", {
   ...trafficEntries,
-  deniedWithoutKey: count("Denials, also those of shadow mode, whose keys were not kept"),
+  deniedWithoutKey: count(
+    "The number of denials whose key was not recorded, including those of shadow mode.",
+  ),
   points: listOf(
     resource("HistoryPoint", { at: time("The start of the step"), ...policyCounts }),
-    "One for each step, oldest first. These are counts, not rates",
+    "One point for each step, oldest first. The numbers are counts, not rates.",
   ),
 });
 
@@ -77,13 +101,14 @@ const historyEvent = resource("HistoryEvent", {
   at: time(),
   until: v.optional(
     time(
-      "The end of an outage; absent while it lasts. If the end is after the range, this may be too early",
+      "The end of an outage. It is absent while the outage lasts. If the outage ended after the range, this " +
+        "time may be too early.",
     ),
   ),
   kind: v.picklist(["outage", "loss", "change", "reload", "node"]),
   node: v.optional(text()),
   policy: v.optional(text()),
-  text: text("One sentence"),
+  text: text("The event in one sentence."),
 });
 
 export const history = resource("History", {
@@ -92,31 +117,39 @@ export const history = resource("History", {
   now: time("The time of this answer, by the clock of the node"),
   isUnfinished: flag("True if the last step has not ended, so that its counts still grow"),
   stepMs: count(
-    "The length of a step: a minute, more for long and for old ranges, or ten seconds with `fine`",
+    "The length of a step in milliseconds. It is a minute, or more for long or old ranges, or ten seconds " +
+      "with `fine`.",
   ),
   firstStartAt: optionalOf(
     time(),
     "The earliest start of a node that ran in the range. It may be before `from`",
   ),
   keptFrom: time("Nothing is kept from before this time"),
-  keys: about(v.picklist(["plain", "hashed", "off"]), "The setting history.keys"),
+  keys: about(
+    v.picklist(["plain", "hashed", "off"]),
+    "How keys are recorded, as set by `history.keys`.",
+  ),
   isOn: flag("False if history is switched off; all lists are then empty"),
   policies: listOf(policyHistory, "The policies with requests in the range"),
   key: optionalOf(
     v.strictObject({
       ...keyEntries,
-      points: listOf(v.strictObject({ at: time(), ...keyCounts }), "One for each step"),
+      points: listOf(v.strictObject({ at: time(), ...keyCounts }), "One point for each step."),
     }),
-    "The key of the request. Absent if it was never among the top ones in the range",
+    "The history of the key in the query. It is absent if that key was never among the top keys in the " +
+      "range.",
   ),
   matches: v.optional(
     listOf(
       v.strictObject({ policy: text(), ...keyEntries }),
-      "Up to 20 keys for `search`, denied ones first",
+      "Up to 20 keys that match `search`, with the denied ones first.",
     ),
   ),
-  events: listOf(historyEvent, "Oldest first"),
-  gaps: listOf(text(), "Sentences about missing parts, for example while Redis is down"),
+  events: listOf(historyEvent, "The events in the range, oldest first."),
+  gaps: listOf(
+    text(),
+    "Sentences that say which parts of the history are missing, for example because Redis is down.",
+  ),
 });
 
 export type RankedKey = v.InferOutput<typeof rankedKey>;

@@ -22,12 +22,13 @@ import { limitStatus } from "../calls/results.ts";
 
 // Definitions, and their changes
 
+// The file nests overrides in their policy, and the key in its override. In the API, a definition has neither.
 const { overrides: _overrides, ...entriesWithoutOverrides } = policyEntries;
 const { key: _key, ...entriesWithoutKey } = overrideEntries;
 
 export const policyDefinition = about(section(entriesWithoutOverrides, "{ limits: [...] }"), {
   title: "PolicyDefinition",
-  description: "A policy as in the configuration file, without its overrides",
+  description: "A policy as it is written in the configuration file, without its overrides.",
 });
 
 const overrideDefinition = resource("OverrideDefinition", entriesWithoutKey);
@@ -35,64 +36,107 @@ const overrideDefinition = resource("OverrideDefinition", entriesWithoutKey);
 const origin = resource(
   "Origin",
   {
-    id: text("Tells two changes apart if both sides of a partition have used the same number"),
-    revision: count("The number of the change: 4 for #4"),
+    id: text(
+      "The unique id of the change. Two changes can have the same `revision` after a network partition, but " +
+        "never the same id.",
+    ),
+    revision: count("The number of the change in the change log, such as 4 for change #4."),
     at: time(),
     author: text(),
-    caller: text("Name of the token or certificate. Unlike `author`, the caller cannot choose it"),
+    caller: text(
+      "The name of the token or certificate that made the change. Unlike `author`, the caller cannot choose " +
+        "it.",
+    ),
     reason: text(),
   },
-  "The change that set something. Absent if it is from the file or the code",
+  "The change that set this policy or override. It is absent if the definition comes from the " +
+    "configuration file or from an application's code.",
 );
 
-export const code = v.optional(
+export const codeOrigin = v.optional(
   resource(
     "Code",
     {
-      applications: listOf(text(), "Their names. Only processes that have joined follow changes"),
-      isRunning: flag("Whether such a process has run in the last 25 seconds"),
+      applications: listOf(
+        text(),
+        "The names of the applications that define the policy. Changes reach only those of their processes " +
+          "that have joined the dashboard.",
+      ),
+      isRunning: flag(
+        "Whether a process of these applications has joined, and has run in the last 25 seconds.",
+      ),
     },
-    "Present if the policy is from the code of applications",
+    "It is present if the policy is defined in the code of applications, and not in a configuration file.",
   ),
 );
 
-// These three have their types in other packages. The casts keep those types, and the schemas only document them.
+// PolicyEdits, Limit and Grant are types of other packages. Their schemas here never validate anything, and only
+// describe responses. So each is cast to the original type, which the service can then pass on as it is.
 const policyEdits = resource(
   "PolicyEdits",
   {
     edits: listOf(
       v.strictObject({
-        option: v.optional(text("The name of an option. Without it, the values are limits")),
-        plan: v.optional(text("The plan of the limit")),
-        from: optionalOf(v.unknown(), "Absent if it is added"),
-        to: optionalOf(v.unknown(), "Absent if it is removed"),
-        addsPlan: optionalOf(v.literal(true), "The plan is added with this limit"),
-        order: v.optional(listOf(v.unknown(), "Only sorts the limits, as in this list")),
+        option: v.optional(
+          text(
+            "The name of the policy option that this edit sets. If it is absent, the edit concerns limits.",
+          ),
+        ),
+        plan: v.optional(
+          text(
+            "The plan whose limits are edited. It is absent for the standard limits of the policy.",
+          ),
+        ),
+        from: optionalOf(
+          v.unknown(),
+          "The limit or the option's value before the edit. It is absent if the edit adds it.",
+        ),
+        to: optionalOf(
+          v.unknown(),
+          "The limit or the option's value after the edit. It is absent if the edit removes it.",
+        ),
+        addsPlan: optionalOf(
+          v.literal(true),
+          "True if the plan is new, and is created together with this limit.",
+        ),
+        order: v.optional(
+          listOf(
+            v.unknown(),
+            "If it is present, the edit only sorts the limits into the order of this list.",
+          ),
+        ),
       }),
     ),
-    ids: optionalOf(v.unknown(), "The ids that the limits had, so that the edits can follow them"),
+    ids: optionalOf(
+      v.unknown(),
+      "The ids that the limits had when the edits were made. The service uses them to find a limit whose id " +
+        "has changed since.",
+    ),
   },
-  "The difference of a policy from the file or the code",
+  "The edits by which a policy differs from its definition in the configuration file or in an " +
+    "application's code.",
 ) as v.GenericSchema<unknown, PolicyEdits>;
 
 export const limitData = limit as unknown as v.GenericSchema<unknown, Limit>;
 
 const grant = resource("Grant", {
-  limit: text("Id of the calendar window"),
+  limit: text("The id of the calendar window whose limit the grant raises."),
   units: count(),
   at: time(),
-  periodEnd: time("Its latest end, under any plan"),
+  periodEnd: time("The time at which the grant expires at the latest, whichever plan the key has."),
   period: optionalOf(
     v.strictObject({ per: text(), end: time() }),
-    "The period of the window at the time of the grant",
+    'The period for which the grant was made: its length, such as "day", and its end.',
   ),
   ids: optionalOf(
     v.unknown(),
-    "The ids that the windows had, so that the grant can follow its own",
+    "The ids that the calendar windows had when the grant was made. The service uses them to find the " +
+      "raised window after the limits have changed.",
   ),
 }) as v.GenericSchema<unknown, Grant>;
 
-const definition = v.union([policyDefinition, policyEdits, overrideDefinition, grant]);
+/** Whatever a change can set. */
+const changedValue = v.union([policyDefinition, policyEdits, overrideDefinition, grant]);
 
 /** The numbers of a key before a reset. The schema allows further fields, which the type does not need. */
 const numbersBeforeReset = listOf(
@@ -103,24 +147,37 @@ export const change = resource("Change", {
   ...origin.entries,
   kind: about(
     v.picklist(CHANGE_KINDS),
-    "plan: an override that only assigns one. It changes apart from the other override of its key",
+    "What was changed. The kind `plan` is an override that only assigns a plan to a key. A key's plan " +
+      "changes independently of its other override, such as a block.",
   ),
   policy: text(),
-  key: v.optional(text("Key or pattern; absent for a policy")),
-  grantId: v.optional(text("Only for a grant: the id of its request")),
-  before: about(
-    v.nullable(v.union([definition, numbersBeforeReset])),
-    "The definition in force before; null for none. For a reset: the numbers of the key",
+  key: v.optional(
+    text("The key or pattern that was changed. It is absent for a change of a policy."),
   ),
-  after: v.nullable(definition),
-  summary: text('The change in words: "blocked until 2027-01-31T12:00:00.000Z"'),
-  undoes: v.optional(text("Id of the change that this one undoes")),
-  undoesRevision: v.optional(count("Its number, while it is in the list")),
+  grantId: v.optional(text("For a grant, the `id` of the request that made it.")),
+  before: about(
+    v.nullable(v.union([changedValue, numbersBeforeReset])),
+    "The definition that was in force before the change, or null if there was none. For a reset, it is " +
+      "the state of the key's limits before they were cleared.",
+  ),
+  after: v.nullable(changedValue),
+  summary: text('The change in words, such as "blocked until 2027-01-31T12:00:00.000Z".'),
+  undoes: v.optional(text("The id of the change that this one undoes.")),
+  undoesRevision: v.optional(
+    count(
+      "The revision of the change that this one undoes. It is absent once the log no longer has that " +
+        "change.",
+    ),
+  ),
   remaining: v.optional(
-    count("Only in the answer to a grant: the units left of the raised limit, if known"),
+    count(
+      "In the response to a grant, the units that remain of the raised limit, if they are known.",
+    ),
   ),
   canUndo: flag(),
-  conflict: flag("Whether a change from the other side of a partition has replaced it"),
+  conflict: flag(
+    "Whether this change was replaced by one that was made on the other side of a network partition.",
+  ),
 });
 
 export type Origin = v.InferOutput<typeof origin>;
@@ -131,38 +188,44 @@ export type ChangeEntry = v.InferOutput<typeof change>;
 /** The fields that all paged lists share. */
 const pageEntries = {
   revision: count(),
-  total: count("Number of matches on all pages"),
-  next: v.optional(text("Pass it as `after` to get the next page. Absent on the last one")),
+  total: count("The number of matches on all pages together."),
+  next: v.optional(
+    text("Pass this value as `after` to get the next page. It is absent on the last page."),
+  ),
 };
 
 export const changeList = resource("ChangeList", {
   ...pageEntries,
-  changes: listOf(change, "Newest first"),
+  changes: listOf(change, "The changes on this page, newest first."),
 });
 
 export const overrideEntry = resource("Override", {
   ...overrideEntries,
   summary: text(),
   pinsPlan: v.optional(
-    flag("True if `plan` was set with the limits, so a new plan of the key does not apply"),
+    flag(
+      "True if `plan` was set together with the limits of this override. Assigning another plan to the key " +
+        "then has no effect while the override lasts.",
+    ),
   ),
   origin: v.optional(origin),
-  code,
+  code: codeOrigin,
 });
 
-export const overrideList = resource("OverrideList", {
+export const overridePage = resource("OverrideList", {
   ...pageEntries,
-  overrides: listOf(overrideEntry, "Overrides that have not ended, by key"),
+  overrides: listOf(overrideEntry, "The overrides that have not expired, sorted by key."),
 });
 
 export const batchResult = resource("BatchResult", {
   revision: count(),
   changed: count(
-    "Number of keys that were changed. The others were as requested already, or are conflicts",
+    "The number of keys that were changed. The other keys were already as requested, or are listed in " +
+      "`conflicts`.",
   ),
   conflicts: listOf(
     v.strictObject({ key: text(), detail: text() }),
-    "Keys that were left as they are",
+    "The keys that were not changed because of a conflict, each with the reason.",
   ),
 });
 
@@ -170,15 +233,26 @@ const policyEntry = resource("Policy", {
   name: text(),
   coordination: v.picklist(COORDINATIONS),
   definition: policyDefinition,
-  summary: text('The limits in words: "burst of 100, refilled at 10/s"'),
-  difference: v.optional(text("How a change makes it differ from the file or the code")),
+  summary: text(
+    'The standard limits of the policy in words, such as "burst of 100, refilled at 10/s".',
+  ),
+  difference: v.optional(
+    text(
+      "Says in words how the policy differs from the configuration file or the application's code, if it " +
+        "was changed at run time.",
+    ),
+  ),
   baseLimits: about(
     v.record(text(), listOf(limitData)),
-    'The limits by plan, "" for none, as a start for an override. Each has its id as its name',
+    'The limits of each plan, from which you can build an override. The standard limits are under "". The ' +
+      "`name` of each limit is set to its id.",
   ),
-  planSummaries: optionalOf(v.record(text(), text()), "The same for each plan"),
+  planSummaries: optionalOf(
+    v.record(text(), text()),
+    "The limits of each plan in words, by the name of the plan.",
+  ),
   origin: v.optional(origin),
-  code,
+  code: codeOrigin,
   overrideCount: count(),
 });
 
@@ -189,7 +263,7 @@ export const policyList = resource("PolicyList", {
 
 export type ChangeList = v.InferOutput<typeof changeList>;
 export type OverrideEntry = v.InferOutput<typeof overrideEntry>;
-export type OverridePage = v.InferOutput<typeof overrideList>;
+export type OverridePage = v.InferOutput<typeof overridePage>;
 export type BatchResult = v.InferOutput<typeof batchResult>;
 export type PolicyEntry = v.InferOutput<typeof policyEntry>;
 export type PolicyList = v.InferOutput<typeof policyList>;

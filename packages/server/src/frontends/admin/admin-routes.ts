@@ -8,7 +8,7 @@ import type { GenericSchema } from "valibot";
 import { history } from "../../node/history-resources.ts";
 import { explanation } from "../../node/reports/explanation-resources.ts";
 import { serviceStatus } from "../../node/reports/status-resources.ts";
-import { batchResult, change, changeList, overrideList, policyList } from "../../node/resources.ts";
+import { batchResult, change, changeList, overridePage, policyList } from "../../node/resources.ts";
 import { reset, unblock } from "./action-routes.ts";
 import type { AdminCall } from "./admin-call.ts";
 import { listChanges, undo } from "./change-routes.ts";
@@ -111,7 +111,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       name: "listOverrides",
       summary: "The overrides in force, page by page",
       query: overridesQuery,
-      response: overrideList,
+      response: overridePage,
       fileType: "text/csv",
       answer: listOverrides,
     },

@@ -5,7 +5,7 @@ import * as v from "valibot";
 import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
 import { problemDetails } from "../../base/problem.ts";
 import { CALLS } from "../../calls/calls.ts";
-import { boundedList } from "../../calls/requests.ts";
+import { boundedList } from "../../calls/request-fields.ts";
 import { catalogSchema } from "./catalog.ts";
 
 const MAX_CALLS = 100;
@@ -19,13 +19,15 @@ export const MIN_TIMEOUT_TO_WAIT_MS = 200;
 const batchItem = v.strictObject({
   method: about(v.string("the name of a method"), {
     enum: [...Object.keys(CALLS), "guard"],
-    description: "guard is reserve if the limits of the key have permits, and otherwise check",
+    description:
+      "The method to call. `guard` acts as `reserve` if the key has a concurrency limit, and as `check` " +
+      "otherwise.",
   }),
   body: about(
     v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
     {
       type: "object",
-      description: "The body of the method's own route",
+      description: "The request body, as you would send it to the route of that method.",
     },
   ),
 });
@@ -34,10 +36,15 @@ export const batchBody = resource("BatchRequest", {
   calls: boundedList(batchItem, MAX_CALLS, "calls"),
   catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
   // Asks for ready-made headers and denials, for a client that only passes them on.
-  ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
+  ready: v.optional(
+    flag(
+      "If true, the answer to each decision also has ready-made `headers` and, if it is denied, a `denial`.",
+    ),
+  ),
   timeoutMs: optionalOf(
     v.number("a number"),
-    `The caller's timeout. From ${MIN_TIMEOUT_TO_WAIT_MS} on, guard waits up to 50 ms for a permit`,
+    `The caller's timeout in milliseconds. If it is at least ${MIN_TIMEOUT_TO_WAIT_MS}, a guard call ` +
+      "waits up to 50 ms for a concurrency permit.",
   ),
 });
 
@@ -47,17 +54,27 @@ const anyObject = about(
 );
 
 const callOutcome = v.strictObject({
-  result: optionalOf(v.unknown(), "The return value of the library's method"),
+  result: optionalOf(
+    v.unknown(),
+    "The result of the call, as the library's method of that name returns it.",
+  ),
   overrides: v.optional(
     listOf(
       v.nullable(anyObject),
-      "For each request: the limits of its key's override, or its own, as describe() of the library returns " +
-        "them, or null. Absent if all are null.",
+      "For each request, the limits that come from its key's override or from its own `limits`, in the form " +
+        "of the library's describe(). An item is null if there are none, and the field is absent if all are " +
+        "null.",
     ),
   ),
   problem: v.optional(problemDetails),
-  headers: optionalOf(v.record(text(), text()), "The rate-limit headers of the decision"),
-  denial: optionalOf(v.unknown(), "The problem details that a middleware sends"),
+  headers: optionalOf(
+    v.record(text(), text()),
+    "The rate-limit headers for the decision. They are sent only with `ready`.",
+  ),
+  denial: optionalOf(
+    v.unknown(),
+    "The problem details that a middleware sends to the denied client. They are sent only with `ready`.",
+  ),
 });
 
 export const batchResponse = resource("BatchResponse", {

@@ -15,16 +15,18 @@ export const catalogSchema = resource(
     version: text(),
     policies: about(
       v.record(text(), v.unknown()),
-      "By name, in the form of the configuration file",
+      "The policies by name, in the form of the configuration file.",
     ),
     limits: optionalOf(
       v.unknown(),
-      'By policy and plan, "" for none: as in describe(), and with their `id`',
+      'The limits by policy and then by plan, with the standard limits under "". They have the form of the ' +
+        "library's describe(), plus their `id`.",
     ),
     defaultPolicy: v.optional(text()),
     region: v.optional(text()),
   },
-  "The policies for which the caller has a permission, without overrides. Absent if catalogVersion is current.",
+  "The policies for which the caller has a permission, without their overrides. The catalog is absent " +
+    "if the `catalogVersion` of the request is current.",
 );
 
 /** The part of a catalog that is cached and versioned. withLimits() completes it. */

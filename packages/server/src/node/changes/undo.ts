@@ -53,27 +53,35 @@ function requireUndoable(log: ChangeLog, change: Change): void {
   if (!canUndo(change, latest)) throw conflictWith(latest, "Undo that change first.");
 }
 
+/** Returns what the target had before a change. */
 function findPreviousState(
   log: ChangeLog,
-  { wasSet: hadEarlierChange, replaces: earlierId, before, policy }: Change,
+  change: Change,
   policies: LivePolicies,
 ): Pick<Edit, "value" | "fileDigest"> {
-  // Null returns the target to its definition in the configuration file.
-  if (!hadEarlierChange) return { value: null };
+  // If no earlier change was in force, the target returns to the configuration file. An edit says that with null.
+  if (!change.wasSet) return { value: null };
 
-  // Only an action has something other than a definition in `before`.
-  const value = before as Change["after"];
+  // Only a reset or an unblock has something other than a definition in `before`, and neither can be undone.
+  const previousValue = change.before as Change["after"];
 
-  // Compaction may have dropped the earlier change. Then its value is all that we know.
-  const earlier = earlierId === undefined ? undefined : log.find(earlierId);
-  if (earlier === undefined) return { value };
+  // The log drops old entries. If the earlier change is gone, its value is all that we know.
+  const earlier = change.replaces === undefined ? undefined : log.find(change.replaces);
+  if (earlier === undefined) return { value: previousValue };
 
-  // An override refers to the limits of its policy by their ids, and records them. They may have changed since.
-  const adapted = earlier.ids
-    ? policies.byName.get(policy)?.adaptOverride(overrideSetBy(earlier), earlier)
-    : undefined;
+  // `fileDigest` is a hash of what the file defined for the target when the earlier change was made. With the old hash,
+  // a block that was added to the file since still counts as newer, so the undo does not lift it.
+  const value = adaptToCurrentLimits(earlier, policies) ?? previousValue;
+  return { value, fileDigest: earlier.fileDigest };
+}
 
-  // The digest names the file's definition at the time of the earlier change. If the file has blocked the key since,
-  // the restored change thus does not lift that block.
-  return { value: adapted ? defineOverride(adapted) : value, fileDigest: earlier.fileDigest };
+/**
+ * An override refers to the limits of its policy by their ids, which may have changed since it was set. Returns the
+ * override of a change with the current ids, or undefined if there is nothing to adapt.
+ */
+function adaptToCurrentLimits(change: Change, policies: LivePolicies) {
+  if (!change.ids) return undefined;
+
+  const adapted = policies.byName.get(change.policy)?.adaptOverride(overrideSetBy(change), change);
+  return adapted ? defineOverride(adapted) : undefined;
 }

@@ -12,9 +12,9 @@ import {
   text,
   time,
 } from "../../base/json-schemas.ts";
-import { cost } from "../../calls/requests.ts";
+import { cost } from "../../calls/request-fields.ts";
 import { decisionEntries, limitStatus } from "../../calls/results.ts";
-import { change, code, limitData, overrideEntry } from "../resources.ts";
+import { change, codeOrigin, limitData, overrideEntry } from "../resources.ts";
 
 const { allowed, limitName, remaining, retryAfterMs, source } = decisionEntries;
 
@@ -30,13 +30,15 @@ const outlook = resource(
         summary: text(),
         windowMs: optionalOf(
           v.number(),
-          "The time in which all units come back. Absent for permits, and for all but the first unit",
+          "The milliseconds in which all units of the limit become available again. It is absent for " +
+            "concurrency limits. If the limits count several units, only the limits of the first unit have it.",
         ),
       }),
-      "Empty if the key is blocked or unlimited by an override, or if the counts are unknown",
+      "The state of each limit. The list is empty if an override blocks the key or makes it unlimited, or " +
+        "if the counts are unknown.",
     ),
   },
-  "The decision that a request would get now",
+  "The decision that a request would get now.",
 );
 
 const denial = resource(
@@ -51,57 +53,93 @@ const denial = resource(
     retryAfterMs,
     source,
   },
-  "The denial that an id stands for",
+  "The denial whose `id` was passed in the query.",
 );
 
 const recentDenials = resource(
   "RecentDenials",
   {
-    denied: count("Denied requests"),
-    allowed: count("Allowed requests"),
-    limitName: text("The limit that denied most"),
-    cost: about(v.number(), "The cost of the last request that this limit denied, in its unit"),
-    since: time("The first denial in the range"),
-    summary: text("These facts in words, without the time"),
-    remedy: v.optional(text("Advice, if a higher limit would not have allowed the requests")),
+    denied: count("The number of denied requests."),
+    allowed: count("The number of allowed requests."),
+    limitName: text("The name of the limit that denied the most requests."),
+    cost: about(
+      v.number(),
+      "The cost of the last request that this limit denied, in the unit of the limit.",
+    ),
+    since: time("The time of the first denial in the range."),
+    summary: text("The denials in one sentence, without their time."),
+    remedy: v.optional(
+      text(
+        "Advice on what to do. It is present if raising the limit would not have allowed the requests.",
+      ),
+    ),
   },
-  "The denials of the key in the range, or around the denial of an id. Absent without any",
+  "The denials of the key in the requested range, or around the time of the denial with the given `id`. " +
+    "It is absent if there were none.",
 );
 
 export const explanation = resource("Explanation", {
   policy: text(),
   key: text(),
   cost,
-  plan: v.optional(text("The plan of these limits")),
+  plan: v.optional(text("The plan from which the limits come.")),
   recent: v.optional(recentDenials),
-  historyNote: v.optional(text("Denials that `recent` lacks: of shadow mode, or without a key")),
-  gaps: v.optional(listOf(text(), "Sentences about missing parts of the history of `recent`")),
-  summary: text("The decision that a request would get now, in one sentence"),
-  code,
+  historyNote: v.optional(
+    text(
+      "A note on denials that `recent` does not include: those of shadow mode, and those whose key the " +
+        "history did not record.",
+    ),
+  ),
+  gaps: v.optional(
+    listOf(
+      text(),
+      "Sentences that say which parts are missing from the history on which `recent` is based.",
+    ),
+  ),
+  summary: text("The decision that a request would get now, in one sentence."),
+  code: codeOrigin,
   // The fields of the outlook. Those of the decision are optional here.
   ...v.partial(v.object(outlook.entries), ["limitName", "retryAfterMs"]).entries,
   allowed: v.optional(
-    flag("Absent, like the rest of the decision, if only an application can tell. See `summary`"),
+    flag(
+      "Whether a request would be allowed now. If only the application can tell, this and the other fields " +
+        "of the decision are absent; see `summary`.",
+    ),
   ),
-  allowedAt: v.optional(v.nullable(time("When the request is allowed; null if no wait helps"))),
-  onlyHeld: v.optional(flag("The missing units are only held, so allowedAt is a hint")),
+  allowedAt: v.optional(
+    v.nullable(time("The time from which the request would be allowed, or null if no wait helps.")),
+  ),
+  onlyHeld: v.optional(
+    flag(
+      "True if the missing units are only held by reservations or as permits. They may return at any " +
+        "moment, so `allowedAt` is only a hint.",
+    ),
+  ),
   definitions: listOf(
     limitData,
-    "The limits of this key, as a start for an override. Each has its id as its name",
+    "The limits that apply to this key, from which you can build an override. The `name` of each limit is " +
+      "set to its id.",
   ),
-  baseLimits: listOf(limitData, "The same without the limits of its override"),
-  blocked: v.optional(flag("True if the key is blocked, also if a limit has a longer wait")),
+  baseLimits: listOf(
+    limitData,
+    "The limits that the key would have without those of its override, in the same form as `definitions`.",
+  ),
+  blocked: v.optional(
+    flag("True if the key is blocked, even if `limitName` names a limit with a longer wait."),
+  ),
   estimated: v.optional(
-    flag("True if the numbers are estimates, because nodes allow the key units on credit"),
+    flag("True if the numbers are estimates, because nodes allow the key units on credit."),
   ),
-  isUnused: v.optional(flag("True if the key has no counts")),
+  isUnused: v.optional(flag("True if nothing is counted for the key at present.")),
   override: v.optional(overrideEntry),
-  grants: v.optional(listOf(change, "The grants that have not ended. Absent without any")),
+  grants: v.optional(
+    listOf(change, "The grants of the key that have not expired. It is absent if there are none."),
+  ),
   revision: count(),
   fileHash: text(),
   node: text(),
   source: v.optional(source),
-  freshness: text("The origin and age of the numbers, in one sentence"),
+  freshness: text("One sentence that says where the numbers come from, and how old they are."),
   denial: v.optional(denial),
 });
 

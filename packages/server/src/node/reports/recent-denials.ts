@@ -1,5 +1,5 @@
 // Sums up the denials that a key has had in the history, in numbers and in words, for `explain`.
-// The history is that of one key, so it has at most one policy. If it has the key, it has at least one point of it.
+// The history was queried for one key of one policy, so `policies` has at most one item.
 
 import type { Cost } from "tidegate";
 import { formatCost, formatNumber } from "../../base/words.ts";
@@ -46,22 +46,40 @@ export function recentDenials(
 ): RecentDenials | undefined {
   if (key?.limitName === undefined || key.denied === 0) return undefined;
 
+  // A key that has denials also has a point in time for them.
   const { denied, allowed, limitName, cost = 1, since = key.points[0]!.at } = key;
-  const special = SPECIAL_CAUSES.get(limitName);
 
-  const isExact = policies[0]?.deniedWithoutKey === 0 && gaps.length === 0;
-  const mostly = key.isMixed ? ", mostly" : "";
-  const reason = special ? `because ${special.reason}` : `by the limit "${limitName}"`;
-  const atCost = cost === 1 ? "" : `, at a cost of ${formatCost(deniedCost(key, limits))}`;
   // Such as: At least 12 requests were denied, mostly by the limit "burst", at a cost of 5.
-  const summary = `${describeDenied(denied, { isExact })}${mostly} ${reason}${atCost}.`;
+  const isExact = policies[0]?.deniedWithoutKey === 0 && gaps.length === 0;
+  const summary = `${describeDenied(denied, { isExact })}${describeCause(limitName, key, limits)}.`;
 
   const facts = { denied, allowed, limitName, cost, since, summary };
-  if (special) return { ...facts, remedy: special.remedy };
+  const remedy = findRemedy(limitName, limits);
+  return remedy === undefined ? facts : { ...facts, remedy };
+}
+
+/** Returns advice if raising the limit that denied would not help. */
+function findRemedy(limitName: string, limits: readonly PresentLimit[]): string | undefined {
+  const special = SPECIAL_CAUSES.get(limitName);
+  if (special) return special.remedy;
 
   // While a block leaves the key without limits, we cannot tell whether this one will return.
   const isLimitGone = limits.length > 0 && !limits.some(({ name }) => name === limitName);
-  return isLimitGone ? { ...facts, remedy: "This limit no longer applies to the key." } : facts;
+  return isLimitGone ? "This limit no longer applies to the key." : undefined;
+}
+
+/** Returns the second half of the summary, with its leading comma or space. */
+function describeCause(
+  limitName: string,
+  { isMixed, cost = 1 }: Pick<RankedKey, "isMixed" | "cost">,
+  limits: readonly PresentLimit[],
+): string {
+  const special = SPECIAL_CAUSES.get(limitName);
+  const mostly = isMixed ? ", mostly" : "";
+  const reason = special ? `because ${special.reason}` : `by the limit "${limitName}"`;
+  const atCost =
+    cost === 1 ? "" : `, at a cost of ${formatCost(deniedCost({ limitName, cost }, limits))}`;
+  return `${mostly} ${reason}${atCost}`;
 }
 
 function describeDenied(denied: number, { isExact }: { isExact: boolean }): string {

@@ -17,29 +17,33 @@ import { trafficEntries } from "../history-resources.ts";
 // The readiness of one node
 
 const circuit = v.strictObject({
-  node: text("Address of the node; empty if there is only one"),
+  node: text("The address of the store's node. It is empty if the store has only one."),
   state: v.picklist(["closed", "half-open", "open"]),
-  since: time("When the circuit last opened or closed"),
+  since: time("The time at which the circuit breaker last opened or closed."),
 });
 
 const peer = v.strictObject({
   address: text(),
   region: text(),
   state: v.picklist(["reachable", "unreachable", "left"]),
-  since: time("The last change of state"),
-  lagMs: v.nullable(count("Age of the data from this peer; null if there is none")),
-  reason: v.optional(
-    text("If the peer is unreachable: why the last message to it failed, if known"),
+  since: time("The time at which `state` last changed."),
+  lagMs: v.nullable(
+    count(
+      "The age of the latest data from this peer, in milliseconds, or null if none has arrived.",
+    ),
   ),
+  reason: v.optional(text("Why the last message to an unreachable peer failed, if that is known.")),
 });
 
 const gossip = v.strictObject({
-  joined: flag("Whether this node has received the counts of the others; it is not ready before"),
-  address: text("Address of this node for its peers"),
+  joined: flag(
+    "Whether this node has received the counts of the other nodes. It is not ready until then.",
+  ),
+  address: text("The address at which its peers reach this node."),
   region: text(),
-  reachable: count("Number of reachable nodes, including this one"),
-  nodes: count("Number of expected nodes"),
-  lagMs: count("Age of the most outdated data from a reachable node"),
+  reachable: count("The number of reachable nodes, including this one."),
+  nodes: count("The number of nodes that are expected."),
+  lagMs: count("The age of the most outdated data from any reachable node, in milliseconds."),
   peers: listOf(peer),
 });
 
@@ -47,12 +51,13 @@ export const readiness = resource("Readiness", {
   ready: flag(),
   store: about(
     v.picklist(["unknown", "reachable", "unavailable"]),
-    "unknown while the service starts; unavailable while onStoreFailure answers",
+    "The state of the store. It is `unknown` while the service starts, and `unavailable` while requests " +
+      "are decided by `onStoreFailure`.",
   ),
-  reason: v.optional(text("Why the store, or a node of it, is unavailable")),
+  reason: v.optional(text("Why the store, or one of its nodes, is unavailable.")),
   draining: flag(),
-  circuits: listOf(circuit, "Circuits to the nodes of a shared store"),
-  gossip: optionalOf(gossip, "Present if a policy uses gossip"),
+  circuits: listOf(circuit, "The circuit breakers for the nodes of a shared store."),
+  gossip: optionalOf(gossip, "The state of gossip. It is present if a policy uses gossip."),
 });
 
 export type PeerReadiness = v.InferOutput<typeof peer>;
@@ -64,38 +69,59 @@ export type ReadinessAnswer = v.InferOutput<typeof readiness>;
 const policyTraffic = resource(
   "Traffic",
   trafficEntries,
-  "The traffic of a policy on all nodes: of the last 60 to 70 seconds",
+  "The traffic of a policy on all nodes in the last 60 to 70 seconds.",
 );
 
 export const nodeStatus = resource("Node", {
   name: text(),
-  application: v.optional(text("Name of the application that has joined. Absent for a service")),
-  isDashboard: optionalOf(v.boolean(), "True for `tidegate dashboard`, which checks no requests"),
+  application: v.optional(
+    text(
+      "The name of the application, if this node is one that has joined. It is absent for a node of the " +
+        "service.",
+    ),
+  ),
+  isDashboard: optionalOf(
+    v.boolean(),
+    "True if the node runs `tidegate dashboard`, which checks no requests.",
+  ),
   version: text(),
   startedAt: time(),
-  store: text('"memory", or the URL of Redis without its password'),
+  store: text('The store of the node: "memory", or the URL of Redis without its password.'),
   readiness,
   revision: count(),
-  fileHash: text("Hash of the policies in the node's file or code"),
-  problems: listOf(text(), "Sentences, for example about a wrong file"),
-  problemsSince: optionalOf(time(), "The start of the oldest problem"),
+  fileHash: text("A hash of the policies in the node's configuration file or code."),
+  problems: listOf(
+    text(),
+    "The problems of the node, such as an invalid configuration file, each as a sentence.",
+  ),
+  problemsSince: optionalOf(time(), "The time at which the oldest of the `problems` began."),
 });
 
 export const serviceStatus = resource("Status", {
-  node: text("Name of the node that answered"),
-  deployment: text("Its applications, its Redis, and the id of its change log"),
-  caller: text("Name of the caller's token or certificate"),
-  mayChange: listOf(text(), "The policies in force that the caller may change"),
-  mayReset: listOf(text(), "The policies whose keys the caller may reset"),
-  mayChangeAll: flag("Whether the caller may change every policy, and add new ones"),
-  servesExamples: v.optional(flag("True if the node has no file, and serves the example policies")),
-  awaitsApplications: v.optional(
-    flag("True if the node shows applications, and has no policy yet"),
+  node: text("The name of the node that answered."),
+  deployment: text(
+    "Identifies the deployment by its applications, its Redis and the id of its change log.",
   ),
-  degraded: listOf(text(), "Reasons why answers, or these figures, are not as usual"),
+  caller: text("The name of the caller's token or certificate."),
+  mayChange: listOf(text(), "The names of the current policies that the caller may change."),
+  mayReset: listOf(text(), "The names of the policies whose keys the caller may reset."),
+  mayChangeAll: flag("Whether the caller may change every policy, and add new ones."),
+  servesExamples: v.optional(
+    flag("True if the node has no configuration file, and so serves the example policies."),
+  ),
+  awaitsApplications: v.optional(
+    flag("True if the node takes its policies from applications, and has not received any yet."),
+  ),
+  degraded: listOf(
+    text(),
+    "The reasons why decisions, or the figures in this status, are degraded at present.",
+  ),
   nodes: listOf(nodeStatus),
-  unknownNodes: listOf(text(), "Names of nodes that do not report. `traffic` lacks their requests"),
-  traffic: listOf(policyTraffic, "One for each policy"),
+  unknownNodes: listOf(
+    text(),
+    "The names of the nodes that do not report. Their requests are missing from `traffic`.",
+  ),
+  traffic: listOf(policyTraffic, "The traffic of each policy."),
 });
 
 export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;

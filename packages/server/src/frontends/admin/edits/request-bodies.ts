@@ -38,12 +38,14 @@ function line(maxLength: number): Schema<string> {
 /** The body of a request that changes something. */
 function changeBody<Fields extends Entries>(title: string, entries: Fields) {
   const common = {
-    reason: described(line(500), 'Why, such as "ticket 4711"'),
-    author: optional(line(200), { description: "Default: the name of the caller" }),
+    reason: described(line(500), 'The reason for the change, such as "ticket 4711".'),
+    author: optional(line(200), {
+      description: "The author of the change. The default is the name of the caller.",
+    }),
     revision: optional(whole(0, Number.MAX_SAFE_INTEGER), {
       description:
-        "The revision that you have seen. The request gets 409 if its policy or override has changed since. " +
-        "Without it, no earlier change in force is replaced.",
+        "The revision that you last saw. The request fails with 409 if its policy or override has changed " +
+        "since. Without a revision, the request does not replace an earlier change that is still in force.",
     }),
   };
   return about(section({ ...entries, ...common }, '{ "reason": "ticket 4711" }'), { title });
@@ -54,7 +56,8 @@ const key = about(text("a string that is not empty", /[\s\S]/), { minLength: 1 }
 // Makes a request fail if its change would start the counts of keys from zero.
 const keepCounts = optional(flag, {
   description:
-    "With `true`, the request gets 409 if it would hand out a fresh limit, as another algorithm or window does",
+    "If true, the request fails with 409 if it would start counts from zero, as a change of the algorithm " +
+    "or the window does.",
 });
 
 /** A policy without its overrides. Someone who pastes one from the file gets a better message than "unknown key". */
@@ -84,9 +87,12 @@ export const keyRequest = changeBody("KeyRequest", { key });
 export const resetRequest = changeBody("ResetRequest", {
   key,
   limit: optional(line(200), {
-    description: "The id of the only limit to clear. A block then stays",
+    description:
+      "The id of one limit to clear. The other limits, and any block of the key, then stay.",
   }),
-  previous: optional(flag, { description: "`true` also clears the total of the previous period" }),
+  previous: optional(flag, {
+    description: "If true, the total of the previous period is cleared too.",
+  }),
 });
 
 export const grantRequest = changeBody("GrantRequest", {
@@ -94,23 +100,25 @@ export const grantRequest = changeBody("GrantRequest", {
   units: whole(1, MAX_UNITS),
   limit: optional(line(200), {
     description:
-      "Name or id of the calendar window. Required if the policy or any plan has several",
+      "The name or id of the calendar window to raise. It is required if the policy or any of its plans has " +
+      "several.",
   }),
   id: optional(line(128), {
     description:
-      "A key gets one grant for each id, so the request is safe to repeat until it is undone",
+      "An id for the grant. A key gets only one grant for each id, so you can safely repeat the request " +
+      "until the grant is undone.",
   }),
   periodEnd: optional(line(64), {
     description:
-      "The end of the key's present billing period, such as `2027-02-15T00:00:00Z`. It is no expiry date, " +
-      "because a grant lasts for one period. Default: by its plan",
+      "The end of the key's current billing period, such as `2027-02-15T00:00:00Z`. This is not an expiry " +
+      "date: a grant always lasts for one period. By default, it follows from the key's plan.",
   }),
 });
 
 export const removalRequest = changeBody("RemovalRequest", {
   key,
   plan: optional(flag, {
-    description: "`true` removes the plan of the key, and leaves its block or its limits",
+    description: "If true, only the plan of the key is removed. Its block or its own limits stay.",
   }),
 });
 
@@ -123,7 +131,9 @@ export const policyRequest = changeBody("PolicyRequest", {
 
 export const overrideRequest = changeBody("OverrideRequest", {
   ...overrideEntries,
-  for: optional(duration(), { description: 'A duration such as "2h", instead of until' }),
+  for: optional(duration(), {
+    description: 'How long the override lasts, such as "2h". Pass it instead of `until`.',
+  }),
   keepCounts,
 });
 
@@ -131,7 +141,7 @@ export const batchRequest = changeBody("BatchRequest", {
   set: batchOf(
     uncheckedOverride,
     "overrides",
-    "Overrides to add or replace. One whose `until` has passed is removed",
+    "The overrides to add or replace. An override whose `until` has passed is removed instead.",
   ),
-  remove: batchOf(key, "keys", "Keys whose overrides are removed"),
+  remove: batchOf(key, "keys", "The keys whose overrides are removed."),
 });
