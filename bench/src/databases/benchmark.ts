@@ -41,7 +41,7 @@ export const databasesBenchmark: Benchmark = {
 };
 
 async function* measure(
-  database: keyof typeof HOW,
+  database: "PostgreSQL" | "SQLite",
   address: string,
   { rounds, sliceMs }: Effort,
 ): AsyncIterable<Section> {
