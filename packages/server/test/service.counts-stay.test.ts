@@ -1,8 +1,6 @@
-// Promise 8, through the frontends and the command line: neither a peek nor an override and its undo hands out units.
-// The risk is in callers that bring their own limit, as CL.THROTTLE and Envoy do. A peek uses the limit of the policy,
-// which here refills much faster. If it saved what it saw, the caller would be free again.
-// A reply in the Redis protocol is shown as its fields with commas. The first three are a flag, the limit and the
-// remaining units. The flag means "denied" for CL.THROTTLE, and "allowed" for the TIDEGATE commands.
+// Neither a peek nor an override and its undo hands out units (promise 8 of docs/promises.md), through any frontend or
+// the command line. The risk is in callers that bring their own limit, as CL.THROTTLE and Envoy do. A peek uses the
+// limit of the policy, which here refills much faster. If it saved what it saw, the caller would be free again.
 
 import assert from "node:assert/strict";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
@@ -24,6 +22,18 @@ const policies = {
 const DAY_S = 86_400;
 /** Brings its own limit: a burst of 2 + 1 units, refilled at one a day. Five calls use it up. */
 const THROTTLE_BOB = `CL.THROTTLE bob 2 1 ${DAY_S}`;
+
+/** Reads the first fields of a reply to a TIDEGATE command, which `send` returns with commas between them. */
+function readDecision(reply: string) {
+  const [allowed, limit, remaining] = reply.split(",").map(Number);
+  return { allowed, limit, remaining };
+}
+
+/** Does the same for CL.THROTTLE, whose first field has the opposite meaning. */
+function readThrottle(reply: string) {
+  const [denied, limit, remaining] = reply.split(",").map(Number);
+  return { denied, limit, remaining };
+}
 
 /** Starts a service on a manual clock. `send` speaks the Redis protocol, and `runCli` runs a command. */
 async function start(context: TestContext) {
@@ -57,11 +67,15 @@ test("no peek frees a caller of CL.THROTTLE, and explain shows the limit of its 
   assert.partialDeepStrictEqual(json, { limit: 100 });
   assert.equal(headers["ratelimit-policy"], '"cell";q=100;w=1');
   assert.equal((await grpc.call("GetStatus", { policy: "cell", key: "bob" })).limit, 100);
-  assert.match(await send("TIDEGATE.PEEK cell bob"), /^1,100,97,/);
+  assert.deepEqual(readDecision(await send("TIDEGATE.PEEK cell bob")), {
+    allowed: 1,
+    limit: 100,
+    remaining: 97,
+  });
 
   // By now, the policy's own bucket would be full again.
   clock.advanceMs(5_000);
-  assert.match(await send(THROTTLE_BOB), /^1,3,0,/);
+  assert.deepEqual(readThrottle(await send(THROTTLE_BOB)), { denied: 1, limit: 3, remaining: 0 });
 });
 
 test("no peek changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
@@ -98,6 +112,7 @@ test("no peek frees a caller under a limit that Envoy sends", async (context) =>
   const oncePerYear = descriptor("user=ann", { limit: { requestsPerUnit: 1, unit: "YEAR" } });
   assert.equal(await ask(oncePerYear), "OK 0");
 
+  // The key of such a request is made of its descriptor and the window that Envoy sent.
   const { limits: shown } = await adminOf(service.addresses.admin.port).explain({
     policy: "sent",
     key: "user|ann|365d",
@@ -114,7 +129,7 @@ for (const { flags, expectedSummary, dailyLeft } of [
   { flags: [], expectedSummary: `${OVERRIDE} (still in force: 1,000 per 36500d)`, dailyLeft: 799 },
   { flags: ["--only"], expectedSummary: `only ${OVERRIDE}`, dailyLeft: 800 },
 ]) {
-  test(`override set ${flags} and its undo keep the daily count`, async (context) => {
+  test(`"${["override set", ...flags].join(" ")}" and its undo keep the daily count`, async (context) => {
     const { send, runCli } = await start(context);
     await send("TIDEGATE.CHECK api ann 200");
 
@@ -123,7 +138,10 @@ for (const { flags, expectedSummary, dailyLeft } of [
       await runCli("override", "set", "api", "ann", ...limit, "--reason", "r", "--json"),
     );
     assert.equal(summary, expectedSummary);
-    assert.match(await send("TIDEGATE.CHECK api ann"), /^1,500,/);
+    assert.partialDeepStrictEqual(readDecision(await send("TIDEGATE.CHECK api ann")), {
+      allowed: 1,
+      limit: 500,
+    });
 
     await runCli("undo", id, "--reason", "r");
     assert.match(

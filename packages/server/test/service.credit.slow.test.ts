@@ -13,12 +13,22 @@ import { adminOf } from "./frontends/admin/support.ts";
 import { createGrpcClient, createHttpClient } from "./service-support.ts";
 import { readSeries } from "./telemetry/read-series.ts";
 
+const BUCKET_CAPACITY = 4_000;
+const REFILL_PER_S = 200;
+const PLAN_LIMIT = 3_000;
+
 /** A century is a window that no test sees the end of. */
 const FILE = `
 coordination: hybrid
 policies:
-  bucket: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: token-bucket, capacity: 4000, refill: 200/s }] }
-  plan: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 3000, window: 36500d }] }
+  bucket:
+    timeout: 1s
+    onStoreFailure: deny
+    limits: [{ algorithm: token-bucket, capacity: ${BUCKET_CAPACITY}, refill: ${REFILL_PER_S}/s }]
+  plan:
+    timeout: 1s
+    onStoreFailure: deny
+    limits: [{ algorithm: fixed-window, limit: ${PLAN_LIMIT}, window: 36500d }]
   two-limits:
     timeout: 1s
     limits:
@@ -27,10 +37,7 @@ policies:
 `;
 const POLICIES = ["bucket", "plan"] as const;
 
-// The limits of FILE.
-const BUCKET_CAPACITY = 4_000;
-const REFILL_EVERY_MS = 5;
-const PLAN_LIMIT = 3_000;
+const MAX_CALLS_PER_REQUEST = 0.05;
 
 /** Starts a service process, and waits until it gives credit. */
 async function start(context: TestContext, redis: RedisServer) {
@@ -58,7 +65,58 @@ async function sendBatch({ http, grpc }: Node): Promise<Decision[]> {
     http("POST", "/v1/check-each", { requests }).then(({ json }) => json),
     grpc.call("CheckLimits", { requests }),
   ]);
-  return answers.flatMap((answer) => Object(answer).decisions);
+  return answers.flatMap((answer) => (answer as { decisions: Decision[] }).decisions);
+}
+
+/** The decisions of all requests so far. In a round, each node gets 20 requests for each policy. */
+class Traffic {
+  readonly decisions: Decision[] = [];
+
+  async send(nodes: readonly Node[], { rounds }: { rounds: number }): Promise<void> {
+    for (let round = 0; round < rounds; round += 1) {
+      const batches = await Promise.all(nodes.map(sendBatch));
+      this.decisions.push(...batches.flat());
+    }
+  }
+
+  countOnCredit(): number {
+    return this.decisions.filter(({ source }) => source === "credit").length;
+  }
+
+  countAllowed(name: string): number {
+    return this.decisions.filter(({ policy, allowed }) => allowed && policy === name).length;
+  }
+}
+
+async function assertMetricsCountCredit(nodes: readonly Node[], traffic: Traffic): Promise<void> {
+  let inMetrics = 0;
+  for (const node of nodes) inMetrics += await countCredit(node);
+
+  const checksOfStart = nodes.length;
+  assert.equal(inMetrics, traffic.countOnCredit() + checksOfStart);
+}
+
+/** Asserts that a policy has allowed its limit, and at most the overshoot more. */
+function assertWithinBound(
+  context: TestContext,
+  traffic: Traffic,
+  { policy, limit }: { policy: string; limit: number },
+): void {
+  const allowed = traffic.countAllowed(policy);
+  const bound = Math.ceil(limit * (1 + DEFAULT_OVERSHOOT));
+
+  const result = `${policy}: ${allowed} allowed, limit ${Math.ceil(limit)}, bound ${bound}`;
+  context.annotate(result);
+  assert.ok(allowed >= limit && allowed <= bound, result);
+}
+
+function assertFewCalls(context: TestContext, traffic: Traffic, calls: number): void {
+  const requests = traffic.decisions.length;
+  const onCredit = traffic.countOnCredit();
+
+  const result = `${requests} requests, ${onCredit} on credit, ${calls} calls to Redis`;
+  context.annotate(result);
+  assert.ok(onCredit > 0 && calls <= MAX_CALLS_PER_REQUEST * requests, result);
 }
 
 /** Returns the number of requests that a node has decided on credit, by its metrics. */
@@ -87,47 +145,28 @@ describe("services with credit", { skip: withoutRedis }, () => {
     const nodes = await Promise.all([1, 2, 3].map(() => start(context, redis)));
     const callsBefore = await countScriptCalls(redis);
     const startMs = performance.now();
-    const decisions: Decision[] = [];
-    const sendRounds = async (rounds: number) => {
-      for (let round = 0; round < rounds; round += 1)
-        decisions.push(...(await Promise.all(nodes.map(sendBatch))).flat());
-    };
-    const onCredit = () => decisions.filter(({ source }) => source === "credit").length;
+    const traffic = new Traffic();
 
-    await sendRounds(25);
-    let inMetrics = 0;
-    for (const node of nodes) inMetrics += await countCredit(node);
-    assert.equal(
-      inMetrics,
-      onCredit() + nodes.length,
-      "start() has made one check on credit on each node",
-    );
+    // So far, both policies stay below their limits.
+    await traffic.send(nodes, { rounds: 25 });
+    await assertMetricsCountCredit(nodes, traffic);
 
     // stop() sends SIGKILL. It comes right after an answer, so the service still has debts.
-    await sendRounds(5);
+    await traffic.send(nodes, { rounds: 5 });
     await nodes.pop()!.service.stop();
-    await sendRounds(500);
 
-    const countAllowed = (name: string) =>
-      decisions.filter(({ policy, allowed }) => allowed && policy === name).length;
+    // The survivors get several times the limits, and then more until they have caught up with the refill.
+    await traffic.send(nodes, { rounds: 500 });
     const bucketLimit = await eventually(async () => {
-      await sendRounds(10);
-      const limit = BUCKET_CAPACITY + (performance.now() - startMs) / REFILL_EVERY_MS;
-      assert.ok(countAllowed("bucket") >= limit, "the survivors use the whole refill");
+      await traffic.send(nodes, { rounds: 10 });
+      const limit = BUCKET_CAPACITY + (REFILL_PER_S * (performance.now() - startMs)) / 1_000;
+      assert.ok(traffic.countAllowed("bucket") >= limit, "the survivors use the whole refill");
       return limit;
     });
-    for (const [name, limit] of Object.entries({ bucket: bucketLimit, plan: PLAN_LIMIT })) {
-      const passed = countAllowed(name);
-      const bound = Math.ceil(limit * (1 + DEFAULT_OVERSHOOT));
-      const result = `${name}: ${passed} allowed, limit ${Math.ceil(limit)}, bound ${bound}`;
-      context.annotate(result);
-      assert.ok(passed >= limit && passed <= bound, result);
-    }
 
-    const calls = (await countScriptCalls(redis)) - callsBefore;
-    const result = `${decisions.length} requests, ${onCredit()} on credit, ${calls} calls to Redis`;
-    context.annotate(result);
-    assert.ok(onCredit() > 0 && calls <= 0.05 * decisions.length, result);
+    assertWithinBound(context, traffic, { policy: "bucket", limit: bucketLimit });
+    assertWithinBound(context, traffic, { policy: "plan", limit: PLAN_LIMIT });
+    assertFewCalls(context, traffic, (await countScriptCalls(redis)) - callsBefore);
   });
 
   test("explain shows every limit of a key that is denied for its debt", async (context) => {

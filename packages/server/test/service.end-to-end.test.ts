@@ -154,8 +154,8 @@ for (const source of ["local", "store"] as const) {
       // The first request uses up the limit of 2. Shadow mode lets the second pass.
       const trial = { policy: "trial", key: "a", cost: 2 };
       assert.equal((await post("check", trial)).nearLimit, true);
-      const denied = withDefaults(await grpc.call("CheckLimit", trial));
-      assert.partialDeepStrictEqual(denied, { allowed: true, shadow: true, near_limit: true });
+      const shadowed = withDefaults(await grpc.call("CheckLimit", trial));
+      assert.partialDeepStrictEqual(shadowed, { allowed: true, shadow: true, near_limit: true });
 
       // A flag that a policy cannot set has no series. "Hits" are denials.
       const counts = {
@@ -200,7 +200,7 @@ for (const source of ["local", "store"] as const) {
       assert.equal((await post("check", { ...request, id: "request-2" })).remaining, 4);
     });
 
-    test("reservations and permits work across HTTP and gRPC", async (context) => {
+    test("a reservation over HTTP is settled over gRPC, and only once", async (context) => {
       const { post, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
 
@@ -218,11 +218,20 @@ for (const source of ["local", "store"] as const) {
 
       const refunded = await post("refund", { ...api, cost: 100 });
       assert.equal(refunded.remaining, 10, "never more than were taken");
+    });
 
-      // A denied reservation has nothing to settle.
+    test("a denied reservation has nothing to settle", async (context) => {
+      const { grpc } = await start(context);
+      const api = { policy: "api", key: "a" };
+
       const denied = await grpc.call("Reserve", { ...api, cost: 11 });
       const settledDenial = await grpc.call("Settle", { ...denied, used: [{ cost: 5 }] });
       assert.equal(settledDenial.settled, undefined, "protobuf leaves out false");
+    });
+
+    test("a permit taken over gRPC is extended over HTTP, and is free again once settled", async (context) => {
+      const { post, grpc } = await start(context);
+      const api = { policy: "api", key: "a" };
 
       // "jobs" has two permits. Take both, then extend the first and give it back.
       const jobs = { policy: "jobs", key: "a" };
@@ -233,8 +242,8 @@ for (const source of ["local", "store"] as const) {
       const full = await post("reserve", jobs);
       assert.partialDeepStrictEqual(full, { allowed: false, ttlMs: 0 });
 
-      const held = { requests: [jobs, api], id: (permit.reservation as { id: string }).id };
-      assert.equal((await post("extend", held)).extended, true);
+      const extension = { requests: [jobs, api], id: (permit.reservation as { id: string }).id };
+      assert.equal((await post("extend", extension)).extended, true);
       assert.equal((await grpc.call("Settle", permit)).settled, true);
       assert.equal((await post("reserve", jobs)).allowed, true);
     });
@@ -257,8 +266,8 @@ for (const source of ["local", "store"] as const) {
       assert.equal(left.remaining, 6, "the denial took nothing");
     });
 
-    test("an invalid request is a client error that names the field", async (context) => {
-      const { http, grpc } = await start(context);
+    test("an invalid request over HTTP is a client error that names the field", async (context) => {
+      const { http } = await start(context);
       const api = { policy: "api", key: "a" };
       const cases: readonly (readonly [path: string, body: object, field: string])[] = [
         // A single check.
@@ -287,6 +296,11 @@ for (const source of ["local", "store"] as const) {
         assert.equal(problem.field, field, what);
         assert.ok(problem.detail.startsWith(field), what);
       }
+    });
+
+    test("an invalid request over gRPC is a client error that names the field", async (context) => {
+      const { grpc } = await start(context);
+      const api = { policy: "api", key: "a" };
 
       await assert.rejects(grpc.call("Reserve", { ...api, ttl_ms: -1 }), {
         code: status.INVALID_ARGUMENT,

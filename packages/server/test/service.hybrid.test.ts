@@ -15,11 +15,11 @@ import { accepted, load, problemsOf } from "./config/support.ts";
 import { startNode } from "./frontends/admin/support.ts";
 import { TEST_CONFIGURATION } from "./service-support.ts";
 
-const fileOf = (url: string, apiOption = "timeout: 1s") => `
+const fileOf = (url: string, { apiOptions } = { apiOptions: "timeout: 1s" }) => `
 store: ${url}
 coordination: hybrid
 policies:
-  api: { ${apiOption}, limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] }
+  api: { ${apiOptions}, limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] }
   quota: { timeout: 1s, limits: [{ algorithm: calendar-window, limit: 1000, per: month }] }
 `;
 
@@ -51,8 +51,14 @@ async function start(context: TestContext, extraYaml = "") {
   return { ...node, redis, runCli };
 }
 
-/** Writes revision 2 straight to Redis, as an older node might: it sets an option of "api" without checking it. */
-async function saveChange(url: string, option: string, value: string | number): Promise<void> {
+interface UncheckedEdit {
+  readonly revision: number;
+  readonly option: string;
+  readonly value: string | number;
+}
+
+/** Writes a change straight to Redis, as an older node might: it sets an option of "api" without checking it. */
+async function saveChange(url: string, { revision, option, value }: UncheckedEdit): Promise<void> {
   const node = { name: "older", report: () => Promise.reject(new Error("no service")) };
   const shared = new ThroughRedis(
     connectRedis(url, {}),
@@ -62,7 +68,7 @@ async function saveChange(url: string, option: string, value: string | number): 
   );
   const change: Change = {
     id: crypto.randomUUID(),
-    revision: 2,
+    revision,
     at: new Date().toISOString(),
     author: "ada",
     caller: "local",
@@ -84,7 +90,10 @@ async function saveChange(url: string, option: string, value: string | number): 
 
 test("a file with an option that hybrid lacks is rejected", async () => {
   for (const { option, value, message } of REJECTED_OPTIONS)
-    assert.match(String(await problemsOf(fileOf("redis://h", `${option}: ${value}`))), message);
+    assert.match(
+      String(await problemsOf(fileOf("redis://h", { apiOptions: `${option}: ${value}` }))),
+      message,
+    );
 });
 
 describe("a service with hybrid", { skip: withoutRedis }, () => {
@@ -164,11 +173,11 @@ describe("a service with hybrid", { skip: withoutRedis }, () => {
     test(`a saved change with ${option}: ${value} is reported, and can be undone`, async (context) => {
       const { redis, status, check, runCli } = await start(context);
 
-      // This is revision 1.
+      // The block is revision 1.
       await runCli("block api eve --reason r");
       const problems = async () => (await status()).nodes.flatMap((node) => node.problems).join();
 
-      await saveChange(redis.url, option, value);
+      await saveChange(redis.url, { revision: 2, option, value });
       await eventually(async () => assert.match(await problems(), message));
       assert.equal((await check("a")).limit, 100);
 

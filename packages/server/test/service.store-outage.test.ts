@@ -1,7 +1,7 @@
 // A service whose Redis is killed, frozen, missing at the start, or one of several. After some failed calls, the
 // circuit to that Redis opens, and each policy answers by its `onStoreFailure`: "api" allows, "login" denies, and
 // "search" counts in memory. The tests follow the responses, /readyz, the metrics and the log through the outage and
-// the recovery.
+// the recovery. The numbers of the traps are those of the table in test/README.md.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -25,6 +25,8 @@ policies:
     limits: [{ algorithm: fixed-window, limit: 100, window: 36500d }]
 `;
 const POLICIES = ["api", "login", "search"];
+/** So many failed checks of each policy open a circuit. */
+const CHECKS_TO_OPEN = 5;
 
 interface Readyz {
   readonly ready: boolean;
@@ -35,9 +37,9 @@ interface Readyz {
 
 /**
  * Starts a service with this store, in this process.
- * @param timeout longer than any stall of this machine, unless the test needs timeouts to pass.
+ * @param options.timeout longer than any stall of this machine, unless the test needs timeouts to pass.
  */
-async function serve(context: TestContext, store: string, timeout = "1s") {
+async function serve(context: TestContext, store: string, { timeout = "1s" } = {}) {
   const { policies: written, access } = accepted(await load(FILE));
   const policies = Object.fromEntries(
     Object.entries(written).map(([name, policy]) => [name, { ...policy, timeout }]),
@@ -52,7 +54,7 @@ async function serve(context: TestContext, store: string, timeout = "1s") {
   };
   /** Sends enough checks to open a circuit, and returns the decisions of the three policies. */
   const askAll = async () => {
-    for (let times = 0; times < 5; times += 1) {
+    for (let times = 0; times < CHECKS_TO_OPEN; times += 1) {
       for (const policy of POLICIES) await ask(policy);
     }
     const answers = await Promise.all(POLICIES.map((policy) => ask(policy)));
@@ -85,6 +87,13 @@ const HEALTHY = ["store true", "store true", "store true"];
 
 type TestService = Awaited<ReturnType<typeof serve>>;
 
+/** Sends rounds of checks until the three policies decide like this. */
+async function waitForDecisions({ askAll }: TestService, expected: string[]): Promise<void> {
+  // An attempt sends many requests.
+  const pauseMs = 250;
+  await eventually(async () => assert.deepEqual(await askAll(), expected), undefined, pauseMs);
+}
+
 async function assertReadyWithOpenCircuit({ readyz }: TestService): Promise<void> {
   const down = await eventually(async () => {
     const answer = await readyz();
@@ -113,15 +122,15 @@ async function assertDegradedDecisionsAreCounted({ metric }: TestService): Promi
 }
 
 async function assertRequestsAreNotLogged({ askAll, log }: TestService): Promise<void> {
-  // A thousand more requests, 18 in each round, add no line to the log.
   const before = log.lines.length;
-  for (let times = 0; times < 56; times += 1) await askAll();
+  const requestsPerRound = (CHECKS_TO_OPEN + 1) * POLICIES.length;
+  for (let sent = 0; sent < 1_000; sent += requestsPerRound) await askAll();
+
+  // Two lines may come by the clock: after a second, and after five.
   const added = log.lines.slice(before).filter(({ level }) => level !== "debug");
-  // These two lines come by the clock: after a second, and after five.
-  assert.match(
-    added.map(({ message }) => `${message}\n`).join(""),
-    /^((the store is unavailable|cannot sync limit changes).*\n){0,2}$/,
-  );
+  for (const { message } of added)
+    assert.match(message, /^(the store is unavailable|cannot sync limit changes)/);
+  assert.ok(added.length <= 2, `${added.length} lines`);
 }
 
 describe("store outage", { skip: withoutRedis }, () => {
@@ -129,15 +138,15 @@ describe("store outage", { skip: withoutRedis }, () => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
     const service = await serve(context, redis.url);
-    const { askAll, metric, readyz, circuitLines } = service;
+    const { metric, readyz, circuitLines } = service;
     // On a busy machine, the first connection may be too slow. That is an outage with lines of its own.
-    await eventuallyEquals(askAll, HEALTHY);
+    await waitForDecisions(service, HEALTHY);
     assert.equal(await metric(CIRCUIT_STATE), CLOSED);
     const linesBefore = circuitLines().length;
 
     // The outage.
     await redis.stop();
-    assert.deepEqual(await eventuallyEquals(askAll, DEGRADED), DEGRADED);
+    await waitForDecisions(service, DEGRADED);
     await assertReadyWithOpenCircuit(service);
     await assertOtherCallsDegrade(service);
     await assertDegradedDecisionsAreCounted(service);
@@ -146,7 +155,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     // The recovery.
     const restarted = await startRedis({ port: redis.port });
     context.onTestFinished(() => restarted.stop());
-    assert.deepEqual(await eventuallyEquals(askAll, HEALTHY), HEALTHY);
+    await waitForDecisions(service, HEALTHY);
     await eventually(async () => {
       assert.deepEqual(await metric(CIRCUIT_STATE), CLOSED);
       const { store, circuits } = await readyz();
@@ -170,7 +179,7 @@ describe("store outage", { skip: withoutRedis }, () => {
   test("late answers of a frozen Redis are counted", async (context) => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
-    const { ask, metric } = await serve(context, redis.url, "50ms");
+    const { ask, metric } = await serve(context, redis.url, { timeout: "50ms" });
     const remainingInRedis = () => {
       return eventually(async () => {
         const answer = await ask("api");
@@ -298,14 +307,3 @@ describe("store outage", { skip: withoutRedis }, () => {
     );
   });
 });
-
-/** Asks until the answer is the expected one, and returns it. */
-function eventuallyEquals<T>(ask: () => Promise<T>, expected: T): Promise<T> {
-  const attempt = async () => {
-    const answer = await ask();
-    assert.deepEqual(answer, expected);
-    return answer;
-  };
-  // An attempt may send many requests.
-  return eventually(attempt, undefined, 250);
-}

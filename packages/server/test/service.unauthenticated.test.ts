@@ -1,47 +1,19 @@
 // A connection that has not authenticated gets little time and may cost little, on every port. After 10 s it is asked
 // to connect again, after 20 s it is closed, and it is cut off at once if it sends too much. A caller authenticates
-// with the token "shop", and a peer with a signed message. The tests write raw bytes under manual timers. In gRPC, the
-// numbers 1, 3 and 5 are the ids of the streams of a connection.
+// with the token "shop", and a peer with a signed message. In gRPC, the numbers 1, 3 and 5 are the ids of the streams
+// of a connection. Trap 39 of test/README.md is work that is done before the caller is known.
 
 import assert from "node:assert/strict";
-import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import { once } from "node:events";
-import type { Server } from "node:http";
-import { connect } from "node:net";
-import { networkInterfaces } from "node:os";
 import { gzipSync } from "node:zlib";
-import { httpTransport } from "tidegate/gossip";
-import { eventually } from "tidegate-test-support/eventually";
-import { afterAll, type TestContext, test } from "vitest";
-import { hashToken } from "../src/access/token.ts";
+import { test } from "vitest";
 import { ERROR, FRAME } from "../src/net/http2/frames.ts";
 import { literal } from "../src/net/http2/hpack.ts";
 import { STATUS } from "../src/net/http2/status.ts";
-import { accepted, load, POLICIES } from "./config/support.ts";
 import { encode } from "./frontends/resp/support.ts";
-import {
-  answerOf,
-  connectRaw,
-  data,
-  frame,
-  goAwayCode,
-  head,
-  prefixedWith,
-} from "./net/http2/raw-client.ts";
-import {
-  createHttpClient,
-  createManualTimers,
-  startTestService,
-  until,
-} from "./service-support.ts";
+import { answerOf, data, frame, goAwayCode, head, prefixedWith } from "./net/http2/raw-client.ts";
+import { recordSignedMessage, startWithAllPorts } from "./raw-connections.ts";
+import { createHttpClient, until } from "./service-support.ts";
 
-const ACCESS = `access: { callers: { shop: { tokenHash: "${hashToken("shop")}", permissions: [check] } } }`;
-const PORTS = `
-ports: { http: 0, grpc: 0, admin: 0 }
-resp: { port: 0 }
-coordination: gossip
-peers: { port: 0, members: ["127.0.0.1:1"], secret: a-secret-of-this-test }
-`;
 const PROBE = "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n";
 const STATUS_REQUEST =
   "GET /v1/status?policy=api&key=k HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer shop\r\n\r\n";
@@ -57,61 +29,8 @@ const COMPRESSED = 1;
 const PAST_10_S = 11_000;
 const PAST_20_S = 22_000;
 
-/**
- * The timeouts of node:http ignore the manual timers, and could close a connection before the service does. For
- * example, a busy machine needs more than the 5 s of a peer's request to read 35 MB.
- */
-function disableHttpTimeouts(message: unknown): void {
-  const { server } = message as { server: Server };
-  Object.assign(server, { headersTimeout: 0, requestTimeout: 0, keepAliveTimeout: 0 });
-}
-subscribe("http.server.request.start", disableHttpTimeouts);
-afterAll(() => unsubscribe("http.server.request.start", disableHttpTimeouts));
-
-/** Starts a service with all its ports. `open` and `openGrpc` make raw connections to it. */
-async function start(context: TestContext, { needsToken = true, extraYaml = "" } = {}) {
-  const access = needsToken ? ACCESS : "";
-  const timers = createManualTimers();
-  const configuration = accepted(await load(POLICIES + PORTS + access + extraYaml));
-  const { service } = await startTestService(context, configuration, { timers });
-
-  // The connections end first. With manual timers, the service would wait for them for ever.
-  const ends: (() => void)[] = [];
-  context.onTestFinished(() => {
-    for (const end of ends) end();
-  });
-
-  /** Connects to a port. `ask()` resolves to the first bytes that come back, or to "closed". */
-  const open = async (name: keyof typeof service.addresses) => {
-    const socket = connect(service.addresses[name]!).on("error", () => undefined);
-    ends.push(() => socket.destroy());
-    await once(socket, "connect");
-    const closed = new Promise<string>((resolve) => socket.on("close", () => resolve("closed")));
-    const ask = (text: string | Buffer) => {
-      socket.write(text);
-      return Promise.race([
-        closed,
-        new Promise<string>((resolve) => socket.once("data", (bytes) => resolve(String(bytes)))),
-      ]);
-    };
-    return { socket: socket.resume(), closed, ask };
-  };
-
-  const openGrpc = async () => {
-    const client = await connectRaw(context, service.addresses.grpc.port);
-    ends.push(() => client.socket.destroy());
-    const statusOf = async (id: number) => {
-      await until(() => answerOf(client, id).status !== undefined);
-      return answerOf(client, id).status;
-    };
-    return Object.assign(client, { statusOf });
-  };
-
-  return { service, timers, open, openGrpc };
-}
-
 test("a connection without a token ends after 20 s, and one with a token stays", async (context) => {
-  const { timers, open, openGrpc } = await start(context);
+  const { timers, open, openGrpc } = await startWithAllPorts(context);
   const unauthenticated = await Promise.all([
     open("http"),
     open("admin"),
@@ -147,7 +66,7 @@ test("a connection without a token ends after 20 s, and one with a token stays",
 });
 
 test("after 10 s, probes are answered and asked to connect again", async (context) => {
-  const { timers, open, openGrpc } = await start(context);
+  const { timers, open, openGrpc } = await startWithAllPorts(context);
   const [admin, grpc] = await Promise.all([open("admin"), openGrpc()]);
   assert.match(await admin.ask(PROBE), /Connection: keep-alive/);
   grpc.call(1, HEALTH, NOTHING);
@@ -161,7 +80,7 @@ test("after 10 s, probes are answered and asked to connect again", async (contex
 });
 
 test("if no token is needed, a pool's connection may wait long for its first call", async (context) => {
-  const { timers, open } = await start(context, { needsToken: false });
+  const { timers, open } = await startWithAllPorts(context, { needsToken: false });
   const { ask } = await open("resp");
   await ask(encode("PING"));
 
@@ -169,20 +88,8 @@ test("if no token is needed, a pool's connection may wait long for its first cal
   assert.equal(await ask(encode("PING")), "+PONG\r\n");
 });
 
-/** Returns a gossip message with a valid signature. Another service with the same secret sends it to a recorder. */
-async function recordSignedMessage(context: TestContext): Promise<Buffer> {
-  const messages: Uint8Array[] = [];
-  const recorder = await httpTransport({ listen: "127.0.0.1:0", members: ["sender:1"] });
-  context.onTestFinished(() => recorder.close());
-  recorder.open((message) => messages.push(message), 65_536);
-  const yaml =
-    POLICIES + PORTS.replace('"127.0.0.1:1"]', `"${recorder.address}"], advertise: "sender:1"`);
-  await startTestService(context, accepted(await load(yaml)));
-  return Buffer.from(await eventually(() => messages[0] ?? assert.fail()));
-}
-
 test("a signed message lets the connection of a peer stay, and an unsigned one does not", async (context) => {
-  const { open, timers } = await start(context);
+  const { open, timers } = await startWithAllPorts(context);
 
   const signed = await recordSignedMessage(context);
 
@@ -201,17 +108,23 @@ test("a signed message lets the connection of a peer stay, and an unsigned one d
   assert.match(await peer.ask(post(signed)), /^HTTP\/1.1 204.*keep-alive/s);
 });
 
-test("trap 39: an unauthenticated client that costs much is disconnected, and a caller is not", async (context) => {
-  const { service, open, openGrpc } = await start(context);
-  const pings = encode("PING").repeat(3_000);
-  const unfinishedPost = (bytes: number) =>
-    `POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes + 1}\r\n\r\n${" ".repeat(bytes)}`;
-  // The first request of a peer may be large.
+const PINGS = 3_000;
+const MANY_PINGS = encode("PING").repeat(PINGS);
+
+/** Returns a request that lacks the last byte of its body. */
+function unfinishedPost({ megabytes }: { megabytes: number }): string {
+  const bytes = megabytes * 1_000_000;
+  return `POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes + 1}\r\n\r\n${" ".repeat(bytes)}`;
+}
+
+test("trap 39: an unauthenticated client that sends too much is disconnected", async (context) => {
+  const { service, open, openGrpc } = await startWithAllPorts(context);
   const inputs = {
-    http: unfinishedPost(3e6),
-    admin: unfinishedPost(3e6),
-    peers: unfinishedPost(4e7),
-    resp: pings,
+    http: unfinishedPost({ megabytes: 3 }),
+    admin: unfinishedPost({ megabytes: 3 }),
+    // The first request of a peer may be large.
+    peers: unfinishedPost({ megabytes: 40 }),
+    resp: MANY_PINGS,
   };
 
   for (const port of ["http", "admin", "peers", "resp"] as const) {
@@ -227,19 +140,21 @@ test("trap 39: an unauthenticated client that costs much is disconnected, and a 
 
   // The four connections above, and that of gRPC.
   assert.match(metrics.text, /shed_total\{kind="connections"\} 5$/m);
+});
 
-  // After AUTH, the same pings are all answered.
+test("after AUTH, the pings that would disconnect a stranger are all answered", async (context) => {
+  const { open } = await startWithAllPorts(context);
   const caller = await open("resp");
   let replies = "";
   caller.socket.on("data", (bytes) => {
     replies += bytes;
   });
-  caller.socket.write(encode("AUTH shop") + pings);
-  await until(() => replies === `+OK\r\n${"+PONG\r\n".repeat(3_000)}`);
+  caller.socket.write(encode("AUTH shop") + MANY_PINGS);
+  await until(() => replies === `+OK\r\n${"+PONG\r\n".repeat(PINGS)}`);
 });
 
 test("trap 39: gRPC authenticates before it collects or decompresses a message", async (context) => {
-  const { openGrpc } = await start(context);
+  const { openGrpc } = await startWithAllPorts(context);
   const grpc = await openGrpc();
   const notGzip = Buffer.from("not gzip");
   const startOfLargeMessage = prefixedWith(0, Buffer.alloc(100_000)).subarray(0, 100);
@@ -254,70 +169,28 @@ test("trap 39: gRPC authenticates before it collects or decompresses a message",
   assert.equal(await grpc.statusOf(5), STATUS.invalidArgument);
 });
 
-test("trap 39: a health check may be compressed, but not large, and is not echoed whole", async (context) => {
-  const { openGrpc } = await start(context, { needsToken: false });
-  const grpc = await openGrpc();
-  /** A request for a service whose name has this length: the field's tag, the length as a varint, and the name. */
-  const named = (bytes: number) =>
-    Buffer.concat([Buffer.from([10, 0x80 | (bytes & 0x7f), bytes >> 7]), Buffer.alloc(bytes, "x")]);
+/** Encodes a health check for a service with a long name. Its length is a varint of two bytes, with 7 bits in each. */
+function healthRequest({ nameBytes }: { nameBytes: number }): Buffer {
+  const nameTag = 10;
+  const length = [0x80 | (nameBytes & 0x7f), nameBytes >> 7];
+  return Buffer.concat([Buffer.of(nameTag, ...length), Buffer.alloc(nameBytes, "x")]);
+}
 
-  // A name of 5,000 bytes is too large. One of 3,000 is only unknown, and the error must not repeat all of it.
-  for (const [index, message] of [NOTHING, named(5_000), named(3_000)].entries()) {
-    const id = 2 * index + 1;
+test("trap 39: a health check may be compressed, but not large, and is not echoed whole", async (context) => {
+  const { openGrpc } = await startWithAllPorts(context, { needsToken: false });
+  const grpc = await openGrpc();
+  const sendCompressed = (streamId: number, message: Buffer) =>
     grpc.socket.write(
-      Buffer.concat([head(id, HEALTH, GZIP), data(id, gzipSync(message), COMPRESSED)]),
+      Buffer.concat([head(streamId, HEALTH, GZIP), data(streamId, gzipSync(message), COMPRESSED)]),
     );
-  }
+  const tooLarge = healthRequest({ nameBytes: 5_000 });
+  const onlyUnknown = healthRequest({ nameBytes: 3_000 });
+
+  sendCompressed(1, NOTHING);
+  sendCompressed(3, tooLarge);
+  sendCompressed(5, onlyUnknown);
 
   const statuses = await Promise.all([1, 3, 5].map(grpc.statusOf));
   assert.deepEqual(statuses, [STATUS.ok, STATUS.invalidArgument, STATUS.notFound]);
   assert.ok(grpc.frames.every(({ payload }) => payload.length < 300));
-});
-
-test("a forward auth endpoint accepts 60 kB of cookies", async (context) => {
-  const { open } = await start(context, {
-    needsToken: false,
-    extraYaml: "forwardAuth: { site: { policy: api, key: ip } }",
-  });
-  const cookies = `Cookie: a=${"x".repeat(7_490)}\r\n`.repeat(8);
-  const request = `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\n${cookies}X-Forwarded-For: 192.0.2.1\r\n\r\n`;
-  const proxy = await open("http");
-
-  assert.match(await proxy.ask(request), /^HTTP\/1.1 200/);
-});
-
-test("large headers of a proxy's clients end its connection in order, and never cut it", async (context) => {
-  const { open } = await start(context, {
-    needsToken: false,
-    extraYaml: "forwardAuth: { site: { policy: api, key: ip } }",
-  });
-  let proxy = await open("http");
-  const large = "x".repeat(58_000);
-
-  // The large field comes after 0 to 89 small ones: first as a name, then as a value.
-  for (let round = 0; round < 180; round += 1) {
-    const smallFields = "A: b\r\n".repeat(Math.floor(round / 2));
-    const largeField = round % 2 === 0 ? `${large}: b` : `A: ${large}`;
-    const fields = smallFields + largeField;
-    const answer = await proxy.ask(
-      `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.1\r\n${fields}\r\n\r\n`,
-    );
-    assert.match(answer, /^HTTP\/1.1 (200|429)/);
-    if (answer.includes("Connection: close")) proxy = await open("http");
-  }
-});
-
-test('with the host "::", every port accepts IPv6 and IPv4', async (context) => {
-  const { service } = await start(context, { needsToken: false, extraYaml: 'host: "::"' });
-  const hasIpv6 = Object.values(networkInterfaces())
-    .flat()
-    .some((entry) => entry?.address === "::1");
-
-  for (const { port } of Object.values(service.addresses)) {
-    for (const host of hasIpv6 ? ["::1", "127.0.0.1"] : ["127.0.0.1"]) {
-      const socket = connect(port, host);
-      await once(socket, "connect");
-      socket.destroy();
-    }
-  }
 });

@@ -40,56 +40,70 @@ function createLog({ perSecond }: { perSecond: number }) {
   return {
     log,
     disk,
+    timers,
     /** Adds a denial for each letter, which is its key. */
     deny(keys: string) {
       for (const key of keys) log.add({ policy: "api", key } as Decision, 1);
     },
-    /** Returns the keys that the next second writes, and then the number of skipped denials, as in "aabc7". */
+    /** Returns what the next second writes: the key of each line, and the number of skipped denials if it has one. */
     async nextSecond() {
       timers.advance(1_000);
       await nextTick(timers);
-      return parseLines(disk.writes.splice(0).join(""))
-        .map(({ key, skipped }) => key ?? skipped)
-        .join("");
+      const lines = parseLines(disk.writes.splice(0).join(""));
+      return lines.map(({ key, skipped }) => key ?? { skipped });
     },
   };
 }
 
 test("a flood from one key hides no other key, and the rest is counted", async () => {
-  const { log, deny, nextSecond } = createLog({ perSecond: 4 });
+  const { deny, nextSecond } = createLog({ perSecond: 4 });
+  const keys = "aaaaaaabaac";
 
+  deny(keys);
+
+  assert.deepEqual(await nextSecond(), ["a", "a", "b", "c", { skipped: keys.length - 4 }]);
+});
+
+test("each second has a sample of its own, and a second without denials writes nothing", async () => {
+  const { deny, nextSecond } = createLog({ perSecond: 4 });
   deny("aaaaaaabaac");
-  assert.equal(await nextSecond(), "aabc7");
+  await nextSecond();
 
   deny("abcdef");
-  assert.equal(await nextSecond(), "abcd2");
-  assert.equal(await nextSecond(), "");
 
-  // Envoy reports denials in bulk. Three reports get a line, and the other two count as 2 × 10 skipped denials.
-  for (let report = 0; report < 5; report += 1) log.addQuota("api", "q", 10);
+  assert.deepEqual(await nextSecond(), ["a", "b", "c", "d", { skipped: 2 }]);
+  assert.deepEqual(await nextSecond(), []);
+});
+
+test("a report of Envoy takes one line, and counts with all its denials if it is skipped", async () => {
+  const { log, deny, nextSecond } = createLog({ perSecond: 4 });
+  const denialsPerReport = 10;
+
+  for (let report = 0; report < 5; report += 1) log.addQuota("api", "q", denialsPerReport);
   deny("a");
-  assert.equal(await nextSecond(), "qqqa20");
+
+  assert.deepEqual(await nextSecond(), ["q", "q", "q", "a", { skipped: 2 * denialsPerReport }]);
 });
 
 test("a disk that hangs gets one write, and every lost denial is counted afterwards", async () => {
-  const { disk, deny, nextSecond } = createLog({ perSecond: 2 });
+  const { disk, timers, deny, nextSecond } = createLog({ perSecond: 2 });
   const hanging = Promise.withResolvers<void>();
   disk.outcome = () => hanging.promise;
 
   deny("a");
-  assert.equal(await nextSecond(), "a");
+  assert.deepEqual(await nextSecond(), ["a"]);
 
   // While the write of "a" hangs, no other one starts.
   for (const keys of ["bbb", "ccc"]) {
     deny(keys);
-    assert.equal(await nextSecond(), "");
+    assert.deepEqual(await nextSecond(), []);
   }
 
   // The write fails at last. Skipped are its "a", and four of the six denials since.
   disk.outcome = async () => undefined;
   hanging.reject(Object.assign(new Error("full"), { syscall: "write" }));
-  await nextTick(createManualTimers());
-  assert.equal(await nextSecond(), "bc5");
+  await nextTick(timers);
+  assert.deepEqual(await nextSecond(), ["b", "c", { skipped: 1 + 4 }]);
 });
 
 test("a variable alone switches the log on", async () => {
@@ -98,18 +112,30 @@ test("a variable alone switches the log on", async () => {
   assert.deepEqual(log.denials, { file: "stdout", perSecond: 100 });
 });
 
-test("each line has the id that its client got, or one that explain accepts", async (context) => {
-  // The folder of the file is missing at first, which the status reports as a problem.
+const logTo = (file: string) => ({
+  log: { level: "info" as const, denials: { file, perSecond: 9 } },
+});
+const temporaryFile = () => join(temporaryFolder("admin"), "denials.jsonl");
+
+test("a missing folder is a problem in the status, and the log works once it exists", async (context) => {
   const directory = join(temporaryFolder("admin"), "later");
   const file = join(directory, "denials.jsonl");
-  const node = await startNode(context, {
-    log: { level: "info", denials: { file, perSecond: 9 } },
-  });
+  const node = await startNode(context, logTo(file));
   await eventually(async () => {
     assert.match((await node.status()).nodes[0]!.problems.join(), /log.denials.file: ENOENT/);
   });
 
   mkdirSync(directory);
+  await node.check("last", 101);
+
+  // A drain writes the denials of the last second.
+  await node.service.drain();
+  assert.equal(parseLines(readFileSync(file, "utf8")).at(-1).key, "last");
+});
+
+test("each line has the id that its client got, or one that explain accepts", async (context) => {
+  const file = temporaryFile();
+  const node = await startNode(context, logTo(file));
 
   // A cost above 100 is always denied. An HTTP client gets the id of its denial in `problem.instance`.
   await node.check("allowed");
@@ -128,20 +154,15 @@ test("each line has the id that its client got, or one that explain accepts", as
     { ...denial, cost: 103, key: "b" },
   ]);
   assert.partialDeepStrictEqual(await node.explain({ id: lines[2].id }), { key: "b", cost: 103 });
-
-  // A drain writes the denials of the last second.
-  await node.check("last", 101);
-  await node.service.drain();
-  assert.equal(parseLines(readFileSync(file, "utf8")).at(-1).key, "last");
 });
 
 test("a line has the cost by unit, also if its client got no id", async (context) => {
-  const file = join(temporaryFolder("admin"), "denials.jsonl");
+  const file = temporaryFile();
   const node = await startNode(context, {
     policies: {
       api: { limits: [{ algorithm: "sliding-log", limit: 9, window: "1d", unit: "tokens" }] },
     },
-    log: { level: "info", denials: { file, perSecond: 9 } },
+    ...logTo(file),
   });
 
   await node.http("POST", "/v1/check-each", {

@@ -5,50 +5,11 @@
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
 import { test } from "vitest";
-import { hashOf } from "../../../control/src/traffic/distinct-keys.ts";
-import { addKeys } from "../../../control/src/traffic/tally.ts";
-import { TopKeys } from "../../../control/src/traffic/top-keys.ts";
 import { startNode } from "../frontends/admin/support.ts";
 import { createHttpClient, createManualTimers, POLICIES } from "../service-support.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
-
-test("heavy keys are found among 200,000 others, and never counted too high", () => {
-  const top = new TopKeys();
-  const add = (key: string) => top.add(key, hashOf(key), 1);
-
-  for (let index = 0; index < 200_000; index += 1) {
-    add(`rare:${index}`);
-    if (index % 10 === 0) add(`heavy:${(index / 10) % 20}`);
-  }
-
-  assert.equal(top.highest(1_000).length, 512, "the most keys that are kept");
-  // Each of the 20 heavy keys was added 1,000 times.
-  for (const key of top.highest(20)) {
-    const { count } = top.find(key, hashOf(key));
-    assert.ok(key.startsWith("heavy:") && count > 950 && count <= 1_000, `${key} ${count}`);
-  }
-});
-
-test("a key has the limit of most of its denials, over all intervals and nodes", () => {
-  // A tally keeps only its leading limit, and that limit's lead: "daily" leads by 4 − 3, then "burst" by 2 − 1.
-  const deniedBy = (limitName: string, count: number) => ({
-    key: "a",
-    units: 0,
-    allowed: 0,
-    denied: count,
-    useScore: 0,
-    denialScore: count,
-    denials: { limitName, lead: count, cost: 1 },
-  });
-
-  const firstTwo = addKeys(deniedBy("burst", 3), deniedBy("daily", 4));
-  assert.equal(firstTwo.denials!.limitName, "daily");
-
-  const allThree = addKeys(firstTwo, deniedBy("burst", 2));
-  assert.partialDeepStrictEqual(allThree, { key: "a", denied: 9, denials: { limitName: "burst" } });
-});
 
 test("keys leave the lists after a minute", async (context) => {
   const timers = createManualTimers();
@@ -165,12 +126,11 @@ test("the id of a denial finds it an hour later, and does not show the key", asy
 test("metrics, explain and the status show the requests that a shadow policy in a list would deny", async (context) => {
   const trial = { limits: [tokenBucket({ capacity: 2, refill: "1/d" })], shadow: true };
   const node = await startNode(context, { policies: { api: POLICIES.api!, trial } });
-  const http = createHttpClient(node.service.addresses.http.port);
   const requests = ["api", "trial"].map((policy) => ({ policy, key: "a" }));
 
   // A shadow policy denies nothing. With its capacity of 2, it would have denied 3 of these 5.
   for (let count = 0; count < 5; count += 1) {
-    assert.equal((await http("POST", "/v1/check", { requests })).status, 200);
+    assert.equal((await node.http("POST", "/v1/check", { requests })).status, 200);
   }
 
   const { text } = await createHttpClient(node.service.addresses.admin.port)("GET", "/metrics");
@@ -188,10 +148,7 @@ test("metrics, explain and the status show the requests that a shadow policy in 
 test("explain promises no time if the missing units are only held", async (context) => {
   const node = await startNode(context);
   const query = { policy: "login", key: "user:1" };
-  await createHttpClient(node.service.addresses.http.port)("POST", "/v1/reserve", {
-    ...query,
-    cost: 2,
-  });
+  await node.http("POST", "/v1/reserve", { ...query, cost: 2 });
 
   const { summary, onlyHeld } = await node.explain(query);
 

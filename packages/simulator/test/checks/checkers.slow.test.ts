@@ -4,102 +4,16 @@
 
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, slidingLog, tokenBucket } from "tidegate";
-import { type CheckResult, type Scenario, VirtualTime, validateScenario } from "tidegate-simulator";
 import { test } from "vitest";
-import type { Decision, Source } from "../../../tidegate/src/decisions/decision.ts";
 import type { GossipStatus } from "../../../tidegate/src/ports/telemetry.ts";
-import { Checkers } from "../../src/checks/checkers.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
+import { IDEAL_UNITS, judge, verdictOf } from "./made-up-answers.ts";
 
-const NO_UNITS = { units: 0, allowedUnits: 0, idealUnits: 0 };
-/** The beginning of a minute, and of a day. */
-const START_US = 1_767_225_600_000_000;
-
+/** A limit without a name is called "simulated" in a verdict. */
 const limits = [fixedWindow({ limit: 3, window: "1m" })];
 
-/** What a node answered to a request. A cost of 0 stands for a denial. */
-interface Answer {
-  readonly node: number;
-  readonly source: Source;
-  readonly cost: number;
-}
-
-interface Circumstances {
-  /** Replaces fields of both nodes. */
-  readonly nodeOptions?: Partial<SimulatedNode>;
-  /** The nodes of the scenario. */
-  readonly count?: number;
-  readonly retryAfterMs?: number;
-}
-
-/** Returns node 0 or 1. It is idle, reaches the other one without lag, and stores no keys. */
-function createFakeNode(index: number, fields: Partial<SimulatedNode>): SimulatedNode {
-  const idle = { index, generation: 0, clockSteps: 0, clockUs: START_US, pending: 0, closing: 0 };
-  const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];
-  const gossip = () => ({ instance: `${index}`, peers, keys: 0 });
-  return { ...idle, gossip, ...fields } as unknown as SimulatedNode;
-}
-
-/** Returns the verdicts on answers that are all given for one key, 5 ms after the start. */
-function judge(
-  options: Scenario["configurations"][string],
-  answers: readonly Answer[],
-  { nodeOptions = {}, count = 2, retryAfterMs = 1 }: Circumstances = {},
-): CheckResult[] {
-  const result = validateScenario({
-    name: "checks",
-    duration: "10s",
-    nodes: { count },
-    traffic: [{ rate: 1_000, keys: ["a"] }],
-    configurations: { configuration: options },
-  });
-  assert.ok("checked" in result, JSON.stringify(result));
-
-  const { checked } = result;
-  const configuration = checked.configurations[0]!;
-  const time = new VirtualTime(START_US);
-  const subject = { scenario: checked, configuration, startUs: START_US };
-  const checkers = new Checkers(subject, time, {
-    units: () => NO_UNITS,
-    isNeverDeniedByIdeal: () => false,
-  });
-
-  const nodes = [0, 1].map((index) => createFakeNode(index, nodeOptions));
-
-  for (const { node: index, source, cost } of answers) {
-    const decision = { allowed: cost > 0, source, retryAfterMs } as Decision;
-    // Denials are of one unit.
-    const units = Math.max(cost, 1);
-    checkers.answered({
-      generation: 0,
-      request: {
-        atUs: 5_000,
-        stream: 0,
-        traffic: checked.traffic[0]!,
-        key: "a",
-        units,
-        node: index,
-      },
-      parts: [{ policy: configuration.policy, key: "a", cost: units }],
-      endUs: undefined,
-      decision,
-      node: nodes[index]!,
-      decidedUs: START_US + 5_000,
-    });
-  }
-
-  const allowedUnits = answers.reduce((sum, { cost }) => sum + cost, 0);
-  const totals = { allowedUnits, idealUnits: 3, lostUnits: new Map() };
-  return checkers.verdicts(nodes, totals);
-}
-
-const verdictOf = (verdicts: readonly CheckResult[], check: CheckResult["check"]) => {
-  return verdicts.find((verdict) => verdict.check === check);
-};
-
-test("central: a unit beyond the limits is detected, and requests that the failure policy allows are reported", () => {
-  const central = { limits } as const;
-  const atLimit = judge(central, [
+test("central: what the failure policy allows is reported, but does not break the bound", () => {
+  const atLimit = judge({ limits }, [
     { node: 0, source: "store", cost: 2 },
     { node: 1, source: "store", cost: 1 },
     { node: 1, source: "fail-open", cost: 9 },
@@ -110,8 +24,10 @@ test("central: a unit beyond the limits is detected, and requests that the failu
     detail:
       "1 key within the limits on all nodes together; the failure policy allowed 9 units more",
   });
+});
 
-  const beyondLimit = judge(central, [
+test("central: one unit beyond the limit breaks the bound", () => {
+  const beyondLimit = judge({ limits }, [
     { node: 0, source: "store", cost: 2 },
     { node: 1, source: "store", cost: 2 },
   ]);
@@ -136,13 +52,13 @@ test("local: each node has the whole limits", () => {
   assert.ok(!verdictOf(beyondLimit, "bound")!.held);
 });
 
-test("local: a single node must match the ideal, which allows 3 here", () => {
+test("local: a single node must match the ideal", () => {
   const local = { limits, coordination: "local" } as const;
   const alone = (cost: number) =>
     verdictOf(judge(local, [{ node: 0, source: "local", cost }], { count: 1 }), "bound");
 
-  assert.ok(alone(3)!.held);
-  assert.deepEqual(alone(2), {
+  assert.ok(alone(IDEAL_UNITS)!.held);
+  assert.deepEqual(alone(IDEAL_UNITS - 1), {
     check: "bound",
     held: false,
     detail: "one node alone allowed 2 units, the ideal 3 units",
@@ -190,8 +106,9 @@ for (const { name, limit, source, max } of [
   });
 }
 
-test("gossip: allowed requests that peers have not received yet are tolerated, and kept keys are reported", () => {
-  const gossip = { limits, coordination: "gossip", gossip: { interval: "1s" } } as const;
+const gossip = { limits, coordination: "gossip", gossip: { interval: "1s" } } as const;
+
+test("gossip: each node may allow the limit before it has the counts of its peer, and no more", () => {
   const bound = (units: number) => {
     const answers = [
       { node: 0, source: "local", cost: 3 },
@@ -210,7 +127,9 @@ test("gossip: allowed requests that peers have not received yet are tolerated, a
     atMs: 5,
     excesses: [{ algorithm: "fixed-window", limit: 3, windowMs: 60_000, units: 4 }],
   });
+});
 
+test("gossip: keys that the nodes still store at the end are detected", () => {
   const status = { keys: 1 } as GossipStatus;
   const kept = verdictOf(judge(gossip, [], { nodeOptions: { gossip: () => status } }), "memory")!;
   assert.equal(kept.held, false);
@@ -219,7 +138,6 @@ test("gossip: allowed requests that peers have not received yet are tolerated, a
 
 test("large numbers of keys have a thousands separator", () => {
   const status = { keys: 6_400 } as GossipStatus;
-  const gossip = { limits, coordination: "gossip", gossip: { interval: "1s" } } as const;
   const kept = verdictOf(judge(gossip, [], { nodeOptions: { gossip: () => status } }), "memory")!;
   assert.match(kept.detail, /^nodes store 12,800 keys, /);
 });
@@ -243,7 +161,9 @@ test("a limiter that does not close is detected", () => {
 });
 
 test("a denial without a time to retry is detected", () => {
-  const verdicts = judge({ limits }, [{ node: 0, source: "store", cost: 0 }], { retryAfterMs: 0 });
+  const verdicts = judge({ limits }, [{ node: 0, source: "store", cost: 1, isDenied: true }], {
+    retryAfterMs: 0,
+  });
 
   const { held, detail } = verdictOf(verdicts, "answers")!;
   assert.equal(held, false);
@@ -254,7 +174,7 @@ test("a node that gets an unfairly small part is detected", () => {
   /** Each node gets 999 requests, and allows only the first ones. */
   const answersOf = (node: number, allowed: number) => {
     return Array.from({ length: 999 }, (_, index) => {
-      return { node, source: "store", cost: index < allowed ? 1 : 0 } as const;
+      return { node, source: "store", cost: 1, isDenied: index >= allowed } as const;
     });
   };
   const short = [fixedWindow({ limit: 3, window: "1s" })];

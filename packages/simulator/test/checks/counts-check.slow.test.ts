@@ -18,16 +18,21 @@ const read = readScenario("gossip-restarts", loadShippedScenario("gossip-restart
 assert.ok("scenario" in read);
 const shipped = read.scenario;
 
+// The scenario has limits of 1,000 units, and a fault in every five minutes.
+const LIMIT = 1_000;
+const MINUTES_PER_FAULT = 5;
+const SHORTEST_RUN_MINUTES = 40;
+
 for (let sequence = 0; sequence < sized(3); sequence += 1) {
   test(`sequence ${sequence + 1}: all nodes end with the exact counts`, async () => {
-    const duration = `${sized(180, 40)}m`;
+    const duration = `${sized(180, SHORTEST_RUN_MINUTES)}m`;
     const { faults, configurations } = await simulate({
       ...shipped,
       duration,
       seed: SEED + sequence,
     });
 
-    assert.ok(faults.length >= 8);
+    assert.ok(faults.length >= SHORTEST_RUN_MINUTES / MINUTES_PER_FAULT);
     for (const { verdicts } of configurations) {
       assert.ok(verdicts.some(({ check }) => check === "counts"));
       for (const { held, detail } of verdicts) assert.ok(held, detail);
@@ -53,58 +58,72 @@ async function countsOfOneNode(limit: Limit) {
   return verdicts.find(({ check }) => check === "counts");
 }
 
+function assertBetween(
+  units: number | undefined,
+  { from, below }: { from: number; below: number },
+) {
+  assert.ok(units !== undefined && units >= from && units < below, `${units} units`);
+}
+
 test("the check fails if restarts hand out units", async () => {
-  const verdict = await countsOfOneNode(calendarWindow({ limit: 1_000, per: "month" }));
+  const verdict = await countsOfOneNode(calendarWindow({ limit: LIMIT, per: "month" }));
 
   assert.equal(verdict?.held, false);
 
   // Five minutes have about 300 requests, but the node has forgotten most of them.
-  assert.match(verdict.detail, /^"k" has 9\d\d units left on the nodes, not 7\d\d to 8\d\d$/);
-});
-
-/** Returns the set-up of a run with the second configuration of the shipped scenario. */
-function createSubject() {
-  const result = validateScenario(shipped);
-  assert.ok("checked" in result);
-  const scenario = result.checked;
-  return { scenario, configuration: scenario.configurations[1]!, startUs: 0 };
-}
-
-test("a crash excuses the last units of the crashed node, and no others", () => {
-  const subject = createSubject();
-
-  // Node 0 crashes at 1,000 µs, and loses what it allowed from 500 µs on.
-  const crashes = [{ node: 0, lostFromUs: 500, atUs: 1_000 }];
-
-  // This node has counted nothing, so the one allowed unit is missing.
-  const emptyNode = {
-    clockUs: 3_000,
-    remaining: () => 1_000,
-  } as unknown as SimulatedNode;
-  const isExcused = ({ node, trueUs }: { node: number; trueUs: number }) => {
-    const allowed = { node, key: "k", cost: 1, trueUs } as AllowedPart;
-    return checkCounts(subject, [allowed], [emptyNode], { crashes, operatedKeys: [] })?.held;
-  };
-
-  assert.equal(isExcused({ node: 0, trueUs: 500 }), true);
-  assert.equal(isExcused({ node: 1, trueUs: 500 }), false, "a unit of another node");
-  assert.equal(isExcused({ node: 0, trueUs: 499 }), false, "a unit that was kept");
-  assert.equal(isExcused({ node: 0, trueUs: 1_001 }), false, "a unit after the crash");
-});
-
-test("the check fails if the nodes differ on a key of the operator", () => {
-  const subject = createSubject();
-
-  // After an operator has reset a key, its count is unknown, but the nodes must still agree on it.
-  const nodes = [0, 100].map(
-    (left) => ({ clockUs: 0, remaining: () => left }) as unknown as SimulatedNode,
+  const figures = /^"k" has (\d+) units left on the nodes, not (\d+) to (\d+)$/.exec(
+    verdict.detail,
   );
-
-  const verdict = checkCounts(subject, [], nodes, { crashes: [], operatedKeys: ["k"] });
-
-  assert.equal(verdict?.held, false);
+  assert.ok(figures, verdict.detail);
+  const [left, leastExpected, mostExpected] = figures.slice(1).map(Number);
+  assertBetween(left, { from: 900, below: LIMIT });
+  assertBetween(leastExpected, { from: 700, below: 800 });
+  assertBetween(mostExpected, { from: 800, below: 900 });
 });
 
 test("the check does not apply to a window that ends during the run", async () => {
-  assert.equal(await countsOfOneNode(fixedWindow({ limit: 1_000, window: "2m" })), undefined);
+  assert.equal(await countsOfOneNode(fixedWindow({ limit: LIMIT, window: "2m" })), undefined);
+});
+
+/** Returns the set-up of a run with the scenario's "slow bucket", which has a capacity of LIMIT. */
+function createSetup() {
+  const result = validateScenario(shipped);
+  assert.ok("checked" in result);
+  const scenario = result.checked;
+  const configuration = scenario.configurations.find(({ name }) => name === "slow bucket")!;
+  return { scenario, configuration, startUs: 0 };
+}
+
+/** Returns a node with just what the check reads: its clock, and the remaining units of any key. */
+function fakeNode({ clockUs, remaining }: { clockUs: number; remaining: number }): SimulatedNode {
+  return { clockUs, remaining: () => remaining } as unknown as SimulatedNode;
+}
+
+const CRASH = { node: 0, lostFromUs: 500, atUs: 1_000 };
+
+for (const { unit, node, trueUs, isExcused } of [
+  { unit: "that was not yet saved", node: CRASH.node, trueUs: CRASH.lostFromUs, isExcused: true },
+  { unit: "of another node", node: CRASH.node + 1, trueUs: CRASH.lostFromUs, isExcused: false },
+  { unit: "that was saved", node: CRASH.node, trueUs: CRASH.lostFromUs - 1, isExcused: false },
+  { unit: "from after the crash", node: CRASH.node, trueUs: CRASH.atUs + 1, isExcused: false },
+]) {
+  test(`a crash ${isExcused ? "excuses" : "does not excuse"} the loss of a unit ${unit}`, () => {
+    const allowed = { node, key: "k", cost: 1, trueUs } as AllowedPart;
+    const withoutCounts = fakeNode({ clockUs: 3_000, remaining: LIMIT });
+
+    const verdict = checkCounts(createSetup(), [allowed], [withoutCounts], {
+      crashes: [CRASH],
+      operatedKeys: [],
+    });
+
+    assert.equal(verdict?.held, isExcused);
+  });
+}
+
+test("the nodes must agree on a key that an operator has reset, although its count is unknown", () => {
+  const nodes = [0, 100].map((remaining) => fakeNode({ clockUs: 0, remaining }));
+
+  const verdict = checkCounts(createSetup(), [], nodes, { crashes: [], operatedKeys: ["k"] });
+
+  assert.equal(verdict?.held, false);
 });

@@ -1,256 +1,184 @@
-// The bound of gossip, as docs/measurements/bounds.md states it. A node decides before it has the latest counts of its
-// peers, and their age is its "lag". So its "side", the node and the peers that it reaches, may exceed the limit by
-// what those peers allowed within the lag. The first tests give made-up requests to the check, under limits of 30 a
-// second. The later ones simulate real gossip, which must keep the bound.
+// The check of the bound of gossip, on made-up requests. A node decides before it has the latest counts of its peers,
+// and their age is its "lag". So its "side", the node and the peers that it reaches, may allow at most:
+//
+//   with a window:   the limit + what the peers allowed within the lag
+//   with a bucket:   the capacity + the refill since the start + the refill of one lag + the same units of the peers
+//
+// All limits are 30 a second, and the lag is 200 ms. Most cases end with a request that is one unit beyond the bound.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
-import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
-import { test } from "vitest";
+import { validateScenario } from "tidegate-simulator";
+import { describe, test } from "vitest";
 import { GossipBound } from "../../src/checks/gossip-bound.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 
-const WINDOW = fixedWindow({ limit: 30, window: "1s" });
-const BUCKET = tokenBucket({ capacity: 30, refill: "30/s" });
-const SLIDING = slidingWindow({ limit: 30, window: "1s" });
+const LIMIT = 30;
+const WINDOW = fixedWindow({ limit: LIMIT, window: "1s" });
+const BUCKET = tokenBucket({ capacity: LIMIT, refill: `${LIMIT}/s` });
+const SLIDING = slidingWindow({ limit: LIMIT, window: "1s" });
 
-function scenarioOf(
-  limit: Limit,
-  count: number,
-  traffic: Scenario["traffic"],
-  options = {},
-): Scenario {
-  const configurations = {
-    gossip: { limits: [limit], coordination: "gossip" as const, ...options },
-  };
-  return { name: "gossip", duration: "2s", nodes: { count }, traffic, configurations };
-}
+/** The check adds 1.1 intervals of 100 ms to the lag that a node reports. */
+const REPORTED_LAG_MS = 90;
+const LAG_MS = REPORTED_LAG_MS + 110;
+
+const refillIn = (ms: number) => (LIMIT * ms) / 1_000;
 
 /** A request that a node has allowed, and what the node knew at that time. */
-interface Step {
-  readonly node: string;
+interface Allowed {
+  readonly node: "a" | "b" | "c";
   readonly atMs: number;
   readonly cost: number;
-  /** The state of all its peers. */
-  readonly state?: string;
-  /** How far its clock is ahead. */
-  readonly skewMs?: number;
-  /** When the peers became reachable. */
-  readonly reachedMs?: number;
+  readonly peersAre?: "reachable" | "unreachable";
+  readonly peersSinceMs?: number;
+  readonly clockAheadMs?: number;
 }
 
-/** Returns the units beyond the bound. The lag is 200 ms: 90 ms as the nodes report it, and about one round. */
-function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
-  const result = validateScenario(scenarioOf(limit, 2, [{ rate: 1, keys: ["k"] }], credit));
+/** Returns a node with just the clock and the gossip status that the check reads. */
+function fakeNode(request: Allowed): SimulatedNode {
+  const { node, atMs, peersAre = "reachable", peersSinceMs = -1_000, clockAheadMs = 0 } = request;
+  const peers = ["a", "b", "c"]
+    .filter((name) => name !== node)
+    .map((instance) => ({
+      instance,
+      state: peersAre,
+      lagMs: REPORTED_LAG_MS,
+      sinceMs: atMs - peersSinceMs,
+    }));
+
+  return {
+    clockUs: 1_000 * (atMs + clockAheadMs),
+    gossip: () => ({ instance: node, region: "", peers }),
+  } as unknown as SimulatedNode;
+}
+
+/** The scenario is never run. Its number of nodes only multiplies `minCredit`. */
+const NODES_WITH_CREDIT = 2;
+
+/** Returns the units beyond the bound. */
+function findExcess(
+  limit: Limit,
+  allowed: readonly Allowed[],
+  credit: { maxOvershoot?: number; minCredit?: number } = {},
+): number {
+  const result = validateScenario({
+    name: "gossip",
+    duration: "2s",
+    nodes: { count: NODES_WITH_CREDIT },
+    traffic: [{ rate: 1, keys: ["k"] }],
+    configurations: { gossip: { limits: [limit], coordination: "gossip", ...credit } },
+  });
   assert.ok("checked" in result);
   const configuration = result.checked.configurations[0]!;
   const bound = new GossipBound({ scenario: result.checked, configuration, startUs: 0 });
 
-  const requests = steps.map(
-    ({ node, atMs, cost, state = "reachable", skewMs = 0, reachedMs = -1_000 }) => {
-      const others = ["a", "b", "c"].filter((name) => name !== node);
-      const peers = others.map((instance) => ({
-        instance,
-        state,
-        lagMs: 90,
-        sinceMs: atMs - reachedMs,
-      }));
-      const fake = {
-        clockUs: 1_000 * (atMs + skewMs),
-        gossip: () => ({ instance: node, region: "", peers }),
-      };
-      const origin = bound.recordOrigin(fake as unknown as SimulatedNode, 1_000 * atMs);
-      return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
-    },
-  );
-
+  const requests = allowed.map((request) => {
+    const atUs = 1_000 * request.atMs;
+    const origin = bound.recordOrigin(fakeNode(request), atUs);
+    return { atUs, trueUs: atUs, cost: request.cost, origin };
+  });
   return Math.round(
     bound.findExcess(configuration.limits[0]!, requests, configuration.policy).units,
   );
 }
 
-type Circumstances = Omit<Step, "node" | "cost">;
-const allowedBy =
-  (node: string) =>
-  (cost: number, circumstances: Circumstances): Step => ({ node, cost, ...circumstances });
-const onA = allowedBy("a");
-const onB = allowedBy("b");
-const onC = allowedBy("c");
+const wholeLimitOn = (node: Allowed["node"]): Allowed => ({ node, atMs: 0, cost: LIMIT });
 
-// A bucket refills 15 units in 500 ms, and 6 in one lag. A last `+ 1` is the unit beyond the bound.
-for (const { name, limit, steps, units } of [
-  {
-    name: "one node has the limit",
-    limit: BUCKET,
-    steps: [onA(30, { atMs: 0 }), onA(1, { atMs: 0 })],
-    units: 1,
-  },
-  {
-    name: "units within the lag are allowed",
-    limit: WINDOW,
-    steps: [onA(30, { atMs: 0 }), onB(30, { atMs: 199 })],
-    units: 0,
-  },
-  {
-    name: "older units are not",
-    limit: WINDOW,
-    steps: [onA(30, { atMs: 0 }), onB(1, { atMs: 201 })],
-    units: 1,
-  },
-  {
-    name: "a bucket has the refill of one lag more",
-    limit: BUCKET,
-    steps: [onA(30, { atMs: 0 }), onB(15 + 6 + 1, { atMs: 500 })],
-    units: 1,
-  },
-  {
-    name: "a debt is repaid",
-    limit: BUCKET,
-    steps: [onA(30, { atMs: 0 }), onB(30, { atMs: 0 }), onA(6 + 1, { atMs: 1_000 })],
-    units: 1,
-  },
-  {
-    name: "each node's bucket is repaid",
-    limit: BUCKET,
-    steps: [
-      onA(30, { atMs: 0 }),
-      onB(30, { atMs: 0 }),
-      onC(30, { atMs: 0 }),
-      onA(6 + 1, { atMs: 2_000 }),
-    ],
-    units: 1,
-  },
-  // Partitions and clocks.
-  {
-    name: "a bucket need not repay the other side",
-    limit: BUCKET,
-    steps: [onA(30, { atMs: 0 }), onB(31, { atMs: 500, reachedMs: 400 })],
-    units: 1,
-  },
-  {
-    name: "a window counts the other side",
-    limit: WINDOW,
-    steps: [onA(30, { atMs: 0 }), onB(1, { atMs: 500, reachedMs: 400 })],
-    units: 1,
-  },
-  {
-    // At 1.9 s, a tenth of the 90 units still counts, which leaves 21.
-    name: "a sliding window forgives nothing",
-    limit: SLIDING,
-    steps: [
-      onA(30, { atMs: 0 }),
-      onB(30, { atMs: 0 }),
-      onC(30, { atMs: 0 }),
-      onA(22, { atMs: 1_900 }),
-    ],
-    units: 1,
-  },
-  {
-    name: "each side has the limit",
-    limit: WINDOW,
-    steps: [onA(30, { atMs: 0 }), onB(31, { atMs: 500, state: "unreachable" })],
-    units: 1,
-  },
-  {
-    name: "sides count together again",
-    limit: WINDOW,
-    steps: [onB(20, { atMs: 0, state: "unreachable" }), onA(11, { atMs: 500 })],
-    units: 1,
-  },
-  {
-    name: "a clock puts units into another window",
-    limit: WINDOW,
-    steps: [onB(30, { atMs: 0, skewMs: -1 }), onA(31, { atMs: 500 })],
-    units: 1,
-  },
-]) {
-  test(name, () => assert.equal(excess(limit, steps), units));
-}
-
-test("credit comes on top: its size once, and its rate", () => {
-  // A fifth of 30 is a credit of 6, and a rate of 6 a second. With `minCredit`, each of the two nodes has 5.
-  const credit = { maxOvershoot: 0.2 };
-  assert.equal(excess(WINDOW, [onA(30, { atMs: 0 }), onB(6 + 6 + 1, { atMs: 500 })], credit), 1);
-  assert.equal(
-    excess(WINDOW, [onA(30, { atMs: 0 }), onB(2 * 5 + 6 + 1, { atMs: 500 })], {
-      ...credit,
-      minCredit: 5,
-    }),
-    1,
-  );
-  assert.equal(
-    excess(BUCKET, [onA(30, { atMs: 0 }), onB(15 + 6 + 6 + 3 + 1, { atMs: 500 })], credit),
-    1,
-  );
-});
-
-test("gossip at an interval of one second is back at the ideal 70 s after a partition", async () => {
-  const limit = tokenBucket({ capacity: 100, refill: "100/s" });
-  const report = await simulate({
-    ...scenarioOf(limit, 5, [{ rate: 1_200, keys: { count: 4 } }], { gossip: { interval: "1s" } }),
-    duration: "100s",
-    faults: [
-      {
-        fault: "partition",
-        at: "5s",
-        for: "15s",
-        sides: [
-          [1, 2],
-          [3, 4, 5],
-        ],
-      },
-    ],
+describe("nodes that reach each other", () => {
+  test("a single node may not exceed the limit", () => {
+    const excess = findExcess(BUCKET, [wholeLimitOn("a"), { node: "a", atMs: 0, cost: 1 }]);
+    assert.equal(excess, 1);
   });
 
-  const { verdicts } = report.configurations[0]!;
-  for (const { held, detail } of verdicts) assert.ok(held, detail);
-  assert.match(verdicts.find(({ check }) => check === "convergence")!.detail, /from 90 s to 100 s/);
+  test("a node may miss the units that a peer allowed within the lag", () => {
+    const excess = findExcess(WINDOW, [
+      wholeLimitOn("a"),
+      { node: "b", atMs: LAG_MS - 1, cost: LIMIT },
+    ]);
+    assert.equal(excess, 0);
+  });
+
+  test("a node must count the units that a peer allowed before the lag", () => {
+    const excess = findExcess(WINDOW, [
+      wholeLimitOn("a"),
+      { node: "b", atMs: LAG_MS + 1, cost: 1 },
+    ]);
+    assert.equal(excess, 1);
+  });
+
+  test("a bucket may allow the refill of one lag on top of its own", () => {
+    const cost = refillIn(500) + refillIn(LAG_MS) + 1;
+    assert.equal(findExcess(BUCKET, [wholeLimitOn("a"), { node: "b", atMs: 500, cost }]), 1);
+  });
+
+  test("after two nodes have each allowed a full bucket, a second of refill goes to the debt", () => {
+    const bursts = [wholeLimitOn("a"), wholeLimitOn("b")];
+    const cost = refillIn(LAG_MS) + 1;
+    assert.equal(findExcess(BUCKET, [...bursts, { node: "a", atMs: 1_000, cost }]), 1);
+  });
+
+  test("after three nodes have each allowed a full bucket, two seconds of refill go to the debt", () => {
+    const bursts = [wholeLimitOn("a"), wholeLimitOn("b"), wholeLimitOn("c")];
+    const cost = refillIn(LAG_MS) + 1;
+    assert.equal(findExcess(BUCKET, [...bursts, { node: "a", atMs: 2_000, cost }]), 1);
+  });
+
+  test("a sliding window carries all of its excess into the next window", () => {
+    const bursts = [wholeLimitOn("a"), wholeLimitOn("b"), wholeLimitOn("c")];
+
+    // At 1.9 s, a tenth of the first window still counts.
+    const cost = LIMIT - (3 * LIMIT) / 10 + 1;
+    assert.equal(findExcess(SLIDING, [...bursts, { node: "a", atMs: 1_900, cost }]), 1);
+  });
 });
 
-test("a burst on a new key exceeds the bucket by less than a fifth, and the verdict has the excess", async () => {
-  const limit = tokenBucket({ capacity: 100, refill: "1/h" });
+describe("partitions and clocks", () => {
+  test("during a partition, each side has the whole limit", () => {
+    const cutOff: Allowed = { node: "b", atMs: 500, cost: LIMIT + 1, peersAre: "unreachable" };
+    assert.equal(findExcess(WINDOW, [wholeLimitOn("a"), cutOff]), 1);
+  });
 
-  // About 300 requests in 330 ms.
-  for (const seed of [1, 2, 3]) {
-    const scenario = scenarioOf(limit, 3, [{ rate: 909, keys: ["k"], until: 330 }]);
-    const { verdicts, allowedUnits } = (await simulate({ ...scenario, seed })).configurations[0]!;
+  test("after a partition, a bucket may ignore what the other side allowed", () => {
+    const healed: Allowed = { node: "b", atMs: 500, cost: LIMIT + 1, peersSinceMs: 400 };
+    assert.equal(findExcess(BUCKET, [wholeLimitOn("a"), healed]), 1);
+  });
 
-    const { held, excesses } = verdicts[0]!;
-    assert.ok(held && allowedUnits < 120, `${allowedUnits} units`);
-    assert.equal(Math.round(excesses![0]!.units), Math.max(allowedUnits - 100, 0));
-  }
+  test("after a partition, a window must count what the other side allowed", () => {
+    const healed: Allowed = { node: "b", atMs: 500, cost: 1, peersSinceMs: 400 };
+    assert.equal(findExcess(WINDOW, [wholeLimitOn("a"), healed]), 1);
+  });
+
+  test("a window must count what a peer allowed while that peer was cut off", () => {
+    const cutOff: Allowed = { node: "b", atMs: 0, cost: 20, peersAre: "unreachable" };
+    assert.equal(findExcess(WINDOW, [cutOff, { node: "a", atMs: 500, cost: LIMIT - 20 + 1 }]), 1);
+  });
+
+  test("a window may miss the units that a peer's clock puts into the window before", () => {
+    const late: Allowed = { ...wholeLimitOn("b"), clockAheadMs: -1 };
+    assert.equal(findExcess(WINDOW, [late, { node: "a", atMs: 500, cost: LIMIT + 1 }]), 1);
+  });
 });
 
-for (const { capacity, cost } of [
-  { capacity: 4, cost: 1 },
-  { capacity: 20, cost: 5 },
-]) {
-  test(`rounding does not drift beyond the bound in a lasting flood: cost ${cost} of ${capacity}`, async () => {
-    const limit = tokenBucket({ capacity, refill: `${2 * capacity}/s` });
-    const scenario = scenarioOf(limit, 2, [{ rate: 100, keys: ["k"], cost }]);
-    const [report] = (await simulate({ ...scenario, duration: "5m" })).configurations;
+describe("credit comes on top of the bound", () => {
+  const maxOvershoot = 0.2;
+  const maxDebt = maxOvershoot * LIMIT;
 
-    for (const { held, detail } of report!.verdicts) assert.ok(held, detail);
-    assert.ok(report!.allowedOverIdeal! > 0.97, `${report!.allowedOverIdeal}`);
+  test("a window may allow the debt, and the overshoot of its limit", () => {
+    const cost = maxDebt + maxOvershoot * LIMIT + 1;
+    const allowed: Allowed[] = [wholeLimitOn("a"), { node: "b", atMs: 500, cost }];
+    assert.equal(findExcess(WINDOW, allowed, { maxOvershoot }), 1);
   });
-}
 
-for (const limit of [BUCKET, WINDOW, SLIDING]) {
-  test(`a flood on a key that all nodes serve stays within the bound: ${limit.algorithm}`, async () => {
-    const flood = { rate: 5_000, keys: ["k"], from: 1_200, until: 1_500 };
-    const report = await simulate(scenarioOf(limit, 5, [{ rate: 20, keys: ["k"] }, flood]));
-
-    const { held, detail } = report.configurations[0]!.verdicts[0]!;
-    assert.ok(held, detail);
+  test("minCredit raises the debt that each node may have", () => {
+    const minCredit = 5;
+    const cost = NODES_WITH_CREDIT * minCredit + maxOvershoot * LIMIT + 1;
+    const allowed: Allowed[] = [wholeLimitOn("a"), { node: "b", atMs: 500, cost }];
+    assert.equal(findExcess(WINDOW, allowed, { maxOvershoot, minCredit }), 1);
   });
-}
 
-test("a clock that is set slightly ahead may refill a bucket", async () => {
-  const scenario = scenarioOf(BUCKET, 1, [{ rate: 500, keys: ["k"] }]);
-  const faults = [{ fault: "clock-step" as const, at: "1s", nodes: [1], stepMs: 20 }];
-
-  const report = await simulate({ ...scenario, faults });
-
-  const { held, excesses } = report.configurations[0]!.verdicts[0]!;
-  assert.ok(held && excesses![0]!.units > 0.1, JSON.stringify(excesses));
+  test("a bucket may allow the debt, and the overshoot of its refill", () => {
+    const cost = refillIn(500) + refillIn(LAG_MS) + maxDebt + maxOvershoot * refillIn(500) + 1;
+    const allowed: Allowed[] = [wholeLimitOn("a"), { node: "b", atMs: 500, cost }];
+    assert.equal(findExcess(BUCKET, allowed, { maxOvershoot }), 1);
+  });
 });

@@ -4,12 +4,14 @@
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
-import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
-import { test } from "vitest";
+import { type ConfigurationReport, type Scenario, simulate } from "tidegate-simulator";
+import { describe, test } from "vitest";
 import { readScenario } from "../../src/files/read-scenario.ts";
 import { listScenarios, loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
 
 const SCALE = 10;
+/** By default, hybrid may allow a quarter more than the ideal. */
+const HYBRID_BOUND = 1.25;
 
 function load(name: string): Scenario {
   const read = readScenario(name, loadShippedScenario(name));
@@ -34,28 +36,40 @@ function scaled({ traffic, ...scenario }: Scenario): Scenario {
   };
 }
 
-/** Simulates a scenario, asserts that all its checks held, and returns the report of each configuration by name. */
-async function simulateShipped(
-  name: string,
-  { fullTraffic = false } = {},
-): Promise<Record<string, ConfigurationReport>> {
-  const report: Report = await simulate(fullTraffic ? load(name) : scaled(load(name)));
-  for (const { name: configuration, verdicts } of report.configurations) {
+/** Simulates a scenario, and asserts that all its checks held. `reportOf()` finds a configuration by its name. */
+async function simulateShipped(name: string, { fullTraffic = false } = {}) {
+  const { configurations } = await simulate(fullTraffic ? load(name) : scaled(load(name)));
+  for (const { name: configuration, verdicts } of configurations) {
     for (const { check, held, detail } of verdicts) {
       assert.ok(held, `${name}, ${configuration}, ${check}: ${detail}`);
     }
   }
-  return Object.fromEntries(report.configurations.map((result) => [result.name, result]));
+
+  const reportOf = (wanted: string): ConfigurationReport =>
+    configurations.find((report) => report.name === wanted) ??
+    assert.fail(`no configuration ${wanted}`);
+  return { configurations, reportOf };
 }
 
-/** Returns the allowed units ÷ those of the ideal, in a span of seconds. */
-function overIdeal({ timeline }: ConfigurationReport, [from, until]: [number, number]): number {
-  const { intervalMs, allowedUnits, idealUnits } = timeline;
-  const sum = (units: readonly number[]) => {
-    const span = units.slice((from * 1_000) / intervalMs, (until * 1_000) / intervalMs);
-    return span.reduce((total, entry) => total + entry, 0);
-  };
-  return sum(allowedUnits) / sum(idealUnits);
+interface Span {
+  readonly fromS: number;
+  readonly untilS: number;
+}
+
+function sumUnits(
+  { timeline }: ConfigurationReport,
+  kind: "allowedUnits" | "idealUnits",
+  { fromS, untilS }: Span,
+): number {
+  const indexOf = (second: number) => (second * 1_000) / timeline.intervalMs;
+  return timeline[kind]
+    .slice(indexOf(fromS), indexOf(untilS))
+    .reduce((sum, units) => sum + units, 0);
+}
+
+/** Returns the allowed units ÷ those of the ideal. */
+function overIdeal(report: ConfigurationReport, span: Span): number {
+  return sumUnits(report, "allowedUnits", span) / sumUnits(report, "idealUnits", span);
 }
 
 function assertNear(actual: number, expected: number, { within }: { within: number }): void {
@@ -78,142 +92,167 @@ test("every scenario of the package is valid and has a description", () => {
     "redis-killed",
     "regions",
   ]);
-  for (const name of names) assert.ok(load(name).name.length > 20);
+
+  // The field `name` describes a scenario, so it must be longer than a label.
+  const longestLabel = 20;
+  for (const name of names) assert.ok(load(name).name.length > longestLabel);
 });
 
 test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", {
   tags: "long",
 }, async () => {
-  const reports = await simulateShipped("envoy-quota", { fullTraffic: true });
+  // At 60 s, a node crashes, and in the larger fleets an Envoy stops.
+  const { configurations } = await simulateShipped("envoy-quota", { fullTraffic: true });
+  const limitPerS = 1_000;
+  const beforeFaults = { fromS: 30, untilS: 60 };
+  const afterFaults = { fromS: 75, untilS: 105 };
 
-  for (const { name, timeline, messagesPerEnvoySecond } of Object.values(reports)) {
-    // The limit is 1,000 a second. At 60 s, a node crashes, and in the larger fleets an Envoy stops.
-    for (const second of [30, 75]) {
-      // The timeline has two entries for each second. In 30 seconds, the limit allows 30,000 units.
-      const units = timeline.allowedUnits
-        .slice(2 * second, 2 * (second + 30))
-        .reduce((sum, entry) => sum + entry);
-      assert.ok(
-        units >= 0.95 * 30_000 && units <= 1.03 * 30_000,
-        `${name}, from ${second} s: ${units}`,
-      );
+  for (const report of configurations) {
+    for (const span of [beforeFaults, afterFaults]) {
+      const used =
+        sumUnits(report, "allowedUnits", span) / (limitPerS * (span.untilS - span.fromS));
+      assert.ok(used >= 0.95 && used <= 1.03, `${report.name}, from ${span.fromS} s: ${used}`);
     }
-    assert.ok(messagesPerEnvoySecond! <= 1);
+    assert.ok(report.messagesPerEnvoySecond! <= 1);
   }
 });
 
 test("redis-killed: each onStoreFailure has a different cost", { tags: "long" }, async () => {
-  const {
-    deny,
-    allow,
-    local,
-    share,
-    "hybrid, share": hybrid,
-  } = await simulateShipped("redis-killed");
+  // Redis is down for 10 of 40 seconds. Users send 1.5 times their limit, and visitors stay within theirs on one node.
+  const { reportOf } = await simulateShipped("redis-killed");
 
-  assert.ok(deny!.allowedOverIdeal! < 0.9);
-  assert.ok(deny!.deniedEarlyUnits > 0.1 * deny!.units);
-  assert.ok(allow!.allowedOverIdeal! > 1.1);
-  assert.ok(local!.allowedOverIdeal! > 1.1);
-  assert.equal(local!.falseDenials.requests, 0);
-  for (const report of [share!, hybrid!]) {
-    assert.ok(report.falseDenials.requests > 0);
-    assertNear(report.allowedOverIdeal!, 1, { within: 0.05 });
-    assert.ok(report.sources.fallback! > 0);
+  const deny = reportOf("deny");
+  assert.ok(deny.allowedOverIdeal! < 0.9, "deny allows too little");
+  assert.ok(deny.deniedEarlyUnits > 0.1 * deny.units);
+
+  assert.ok(reportOf("allow").allowedOverIdeal! > 1.1, "allow allows too much");
+  assert.ok(reportOf("local").allowedOverIdeal! > 1.1, "local allows too much");
+  assert.equal(reportOf("local").falseDenials.requests, 0);
+
+  for (const share of [reportOf("share"), reportOf("hybrid, share")]) {
+    assert.ok(share.falseDenials.requests > 0, "a visitor gets only the share of one node");
+    assertNear(share.allowedOverIdeal!, 1, { within: 0.05 });
+    assert.ok(share.sources.fallback! > 0);
   }
 });
 
 test("failover: the units of the lost half second are allowed again", {
   tags: "long",
 }, async () => {
-  const { "central, deny": central, "hybrid, deny": hybrid } = await simulateShipped("failover", {
-    fullTraffic: true,
-  });
+  const { reportOf } = await simulateShipped("failover", { fullTraffic: true });
+  const central = reportOf("central, deny");
+  const hybrid = reportOf("hybrid, deny");
+  const unitsPerS = 500;
 
-  const { detail } = central!.verdicts.find(({ check }) => check === "bound")!;
+  const { detail } = central.verdicts.find(({ check }) => check === "bound")!;
   const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
-  assert.ok(lost > 200 && lost < 300, `half a second of 500 a second: ${lost}`);
-  assert.equal(central!.allowedUnits - central!.idealUnits, lost);
-  assert.ok(hybrid!.allowedUnits <= 1.25 * hybrid!.idealUnits + lost);
+  assertNear(lost, unitsPerS / 2, { within: 50 });
+  assert.equal(central.allowedUnits - central.idealUnits, lost);
+  assert.ok(hybrid.allowedUnits <= HYBRID_BOUND * hybrid.idealUnits + lost);
 });
 
 test("notifications: hybrid calls the store rarely, and stays within its overshoot", {
   tags: "long",
 }, async () => {
-  const { central, hybrid, local } = await simulateShipped("notifications");
+  // Busy tenants send 2.4 times their limit, spread over five nodes.
+  const { reportOf } = await simulateShipped("notifications");
+  const central = reportOf("central");
+  const hybrid = reportOf("hybrid");
 
-  assertNear(central!.allowedOverIdeal!, 1, { within: 0.01 });
-  assert.ok(hybrid!.allowedOverIdeal! <= 1.25 && hybrid!.allowedOverIdeal! > 0.97);
-  assert.ok(local!.allowedOverIdeal! > 1.5);
-  assert.ok(hybrid!.storeCalls < central!.storeCalls / 2);
+  assertNear(central.allowedOverIdeal!, 1, { within: 0.01 });
+  assert.ok(hybrid.allowedOverIdeal! <= HYBRID_BOUND && hybrid.allowedOverIdeal! > 0.97);
+  assert.ok(reportOf("local").allowedOverIdeal! > 1.5, "each node has the whole limit");
+  assert.ok(hybrid.storeCalls < central.storeCalls / 2);
 });
 
 test("attacker: the store has little load, and other users lose nothing", {
   tags: "long",
 }, async () => {
-  const { central, hybrid, gossip, local } = await simulateShipped("attacker");
+  const { reportOf } = await simulateShipped("attacker");
+  const usersOf = (name: string) => reportOf(name).traffic[0]!;
+  const attackerOf = (name: string) => reportOf(name).traffic[1]!;
 
-  // Stream 0 has the ordinary users, and stream 1 the attacker.
-  const attacker = central!.traffic[1];
-  assert.ok(central!.sources.cache! > attacker!.units / 2, "the nodes remember denials");
-  assert.ok(central!.storeCalls < central!.requests / 2);
-  for (const { name, traffic } of [central!, hybrid!, gossip!, local!]) {
-    assert.equal(traffic[0]!.allowedUnits, traffic[0]!.idealUnits, name);
+  const central = reportOf("central");
+  assert.ok(central.sources.cache! > attackerOf("central").units / 2, "the nodes remember denials");
+  assert.ok(central.storeCalls < central.requests / 2);
+  for (const name of ["central", "hybrid", "gossip", "local"]) {
+    assert.equal(usersOf(name).allowedUnits, usersOf(name).idealUnits, name);
   }
-  assert.ok(local!.traffic[1]!.allowedUnits > 2 * attacker!.allowedUnits);
+  assert.ok(attackerOf("local").allowedUnits > 2 * attackerOf("central").allowedUnits);
 });
 
-test("gossip-partition: each side allows the whole limit or its share, then the nodes converge", {
-  tags: "long",
-}, async () => {
-  // Five nodes are split into two sides from 20 s to 40 s.
-  const runs = await simulateShipped("gossip-partition");
-  const { "every 0.1 s": fast, "every 1 s": medium, "every 5 s": slow } = runs;
-  const share = runs["every 0.1 s, share"]!;
-
-  // Before and after the partition, the nodes match the ideal.
-  for (const report of [fast!, share]) {
-    assertNear(overIdeal(report, [5, 20]), 1, { within: 0.01 });
-    assertNear(overIdeal(report, [45, 60]), 1, { within: 0.01 });
+describe("gossip-partition: five nodes are split into two sides from 20 s to 40 s", () => {
+  // The tests share one simulation, which the first of them starts.
+  let simulation: ReturnType<typeof simulateShipped> | undefined;
+  async function reportOf(configuration: string): Promise<ConfigurationReport> {
+    simulation ??= simulateShipped("gossip-partition");
+    return (await simulation).reportOf(configuration);
   }
 
-  // During the partition, each side allows the whole limit, or only its share.
-  assertNear(overIdeal(fast!, [25, 40]), 2, { within: 0.1 });
-  assertNear(overIdeal(share, [25, 40]), 1, { within: 0.1 });
+  test("before and after the partition, the nodes match the ideal", { tags: "long" }, async () => {
+    for (const report of [await reportOf("every 0.1 s"), await reportOf("every 0.1 s, share")]) {
+      assertNear(overIdeal(report, { fromS: 5, untilS: 20 }), 1, { within: 0.01 });
+      assertNear(overIdeal(report, { fromS: 45, untilS: 60 }), 1, { within: 0.01 });
+    }
+  });
 
-  assert.ok(fast!.messages.sentBytes > 5 * medium!.messages.sentBytes);
-  // The early reports at the start of the flood weigh more with a long interval.
-  assert.ok(medium!.messages.sentBytes > 2 * slow!.messages.sentBytes);
+  test("each side allows the whole limit, or only its share", { tags: "long" }, async () => {
+    const partition = { fromS: 25, untilS: 40 };
 
-  const errorBefore = (report: ConfigurationReport) =>
-    Math.max(...[0, 5, 10, 15].map((from) => Math.abs(overIdeal(report, [from, from + 5]) - 1)));
-  for (const [shorter, longer] of [
-    [fast!, medium!],
-    [medium!, slow!],
-  ] as const) {
-    assert.ok(longer.messages.sent < shorter.messages.sent, `${longer.name} sends fewer messages`);
-    assert.ok(errorBefore(longer) > errorBefore(shorter), `${longer.name} is less accurate`);
-    assert.ok(longer.allowedUnits < shorter.allowedUnits, `${longer.name} allows less in total`);
+    assertNear(overIdeal(await reportOf("every 0.1 s"), partition), 2, { within: 0.1 });
+    assertNear(overIdeal(await reportOf("every 0.1 s, share"), partition), 1, { within: 0.1 });
+  });
+
+  test("with a longer interval, the partition is found later", { tags: "long" }, async () => {
+    const report = await reportOf("every 1 s");
+
+    assert.ok(overIdeal(report, { fromS: 20, untilS: 25 }) < 1.1);
+    assert.ok(overIdeal(report, { fromS: 30, untilS: 40 }) > 1.9);
+  });
+
+  function worstErrorBeforePartition(report: ConfigurationReport): number {
+    const spans = [0, 5, 10, 15].map((fromS) => ({ fromS, untilS: fromS + 5 }));
+    return Math.max(...spans.map((span) => Math.abs(overIdeal(report, span) - 1)));
   }
-  assert.ok(
-    overIdeal(medium!, [20, 25]) < 1.1,
-    "with a longer interval, the partition is found later",
-  );
-  assert.ok(overIdeal(medium!, [30, 40]) > 1.9);
+
+  // The bytes fall less than the interval grows, because of the early reports at the start of the flood.
+  for (const { fast, slow, bytesFactor } of [
+    { fast: "every 0.1 s", slow: "every 1 s", bytesFactor: 5 },
+    { fast: "every 1 s", slow: "every 5 s", bytesFactor: 2 },
+  ]) {
+    test(`gossip ${slow} sends less than ${fast}, is less accurate, and allows less`, {
+      tags: "long",
+    }, async () => {
+      const faster = await reportOf(fast);
+      const slower = await reportOf(slow);
+
+      assert.ok(faster.messages.sentBytes > bytesFactor * slower.messages.sentBytes);
+      assert.ok(slower.messages.sent < faster.messages.sent);
+      assert.ok(worstErrorBeforePartition(slower) > worstErrorBeforePartition(faster));
+      assert.ok(slower.allowedUnits < faster.allowedUnits);
+    });
+  }
 });
 
 test("regions: a remote store adds latency, gossip does not, and weights keep the limit", {
   tags: "long",
 }, async () => {
-  // The store is in one of two regions. They are 40 ms apart each way, and cut apart from 15 s to 30 s.
-  const { central, gossip, "gossip, by weight": weighted } = await simulateShipped("regions");
+  // The store is in one of two regions, which are cut apart from 15 s to 30 s.
+  const { reportOf } = await simulateShipped("regions");
+  const oneWayMs = 40;
 
-  assert.ok(central!.latencyMs.p99 > 80);
-  assert.ok(central!.sources.fallback! > 0);
-  assert.equal(gossip!.latencyMs.max, 0);
-  assert.ok(overIdeal(gossip!, [20, 30]) > 1.5, "each region has the whole limit");
-  assertNear(overIdeal(weighted!, [22, 30]), 1, { within: 0.05 });
-  assertNear(overIdeal(gossip!, [34, 45]), 1, { within: 0.03 });
+  const central = reportOf("central");
+  assert.ok(central.latencyMs.p99 > 2 * oneWayMs);
+  assert.ok(central.sources.fallback! > 0);
+
+  const gossip = reportOf("gossip");
+  assert.equal(gossip.latencyMs.max, 0);
+  assert.ok(overIdeal(gossip, { fromS: 20, untilS: 30 }) > 1.5, "each region has the whole limit");
+  assertNear(overIdeal(gossip, { fromS: 34, untilS: 45 }), 1, { within: 0.03 });
+
+  assertNear(overIdeal(reportOf("gossip, by weight"), { fromS: 22, untilS: 30 }), 1, {
+    within: 0.05,
+  });
 });
 
 test("a limit in a scenario equals the same limit of the library", () => {
@@ -224,16 +263,19 @@ test("a limit in a scenario equals the same limit of the library", () => {
 test("model-budgets: users keep their tokens, and the agent gets its budget", {
   tags: "long",
 }, async () => {
-  const { tokens, "tokens and calls": bounded } = await simulateShipped("model-budgets", {
-    fullTraffic: true,
-  });
+  const { reportOf } = await simulateShipped("model-budgets", { fullTraffic: true });
+  const minutes = 3;
+  const agentTokensPerMinute = 60_000;
 
-  // The agent's budget refills at 60,000 tokens a minute, for three minutes.
-  const [users, agent] = tokens!.traffic;
+  const [users, agent] = reportOf("tokens").traffic;
+  const [, agentWithFewCalls] = reportOf("tokens and calls").traffic;
   assert.equal(users!.allowedUnits, users!.units);
-  assert.ok(agent!.allowedUnits >= 180_000 && agent!.allowedUnits < 0.1 * agent!.units);
   assert.ok(
-    bounded!.traffic[1]!.allowedUnits < 0.7 * agent!.allowedUnits,
+    agent!.allowedUnits >= minutes * agentTokensPerMinute &&
+      agent!.allowedUnits < 0.1 * agent!.units,
+  );
+  assert.ok(
+    agentWithFewCalls!.allowedUnits < 0.7 * agent!.allowedUnits,
     "three calls in flight slow the agent down",
   );
 });

@@ -21,6 +21,11 @@ policies:
     limits: [{ algorithm: fixed-window, limit: 100, window: 365d }]
 `;
 
+const LIMIT = 100;
+const SHARE = Math.ceil(LIMIT / 3);
+/** After so many denials in a row, a node has nothing more to give. */
+const MAX_DENIALS = 50;
+
 const NO_PEERS_MESSAGE = "found no peers: counting alone until one connects";
 
 /** Takes units of "api", and tries again until the node allows them. */
@@ -39,11 +44,11 @@ async function waitForUsed(
   }
 }
 
-/** Takes units one by one until so many were allowed, or 50 in a row were denied. Returns the allowed units. */
-async function takeUpTo(node: ClusterNode, policy: string, units: number): Promise<number> {
+/** Takes units one by one, up to the limit, until the node only denies. Returns the allowed units. */
+async function takeAll(node: ClusterNode, policy: string): Promise<number> {
   let allowed = 0;
   let denied = 0;
-  while (allowed < units && denied < 50) {
+  while (allowed < LIMIT && denied < MAX_DENIALS) {
     if (await node.check(policy)) {
       allowed += 1;
       denied = 0;
@@ -211,22 +216,23 @@ test("a frozen node is unreachable; each side uses the whole limit or its share,
     for (const node of [b, c]) node.freeze();
     await a.waitForReachable(1);
     assert.match((await a.peer(b))!.reason!, /^no (answer|connection) (for|within)/);
-    assert.equal(await takeUpTo(a, "api", 100), 100, "the whole limit");
-    const share = await takeUpTo(a, "shared", 100);
-    assert.ok(share >= 1 && share <= 34, `${share}, which is more than a third of 100`);
+    assert.equal(await takeAll(a, "api"), LIMIT);
+    const share = await takeAll(a, "shared");
+    assert.ok(share >= 1 && share <= SHARE, `${share} units`);
 
     for (const node of [b, c]) node.thaw();
     for (const node of nodes) await node.waitForReachable(3);
-    await waitForUsed(nodes, "api", 100);
+    await waitForUsed(nodes, "api", LIMIT);
 
     // Together again, the nodes use what is left of "shared".
     let allowed = share;
     for (const [index, node] of nodes.entries()) {
-      allowed += await takeUpTo(node, "shared", 100);
+      allowed += await takeAll(node, "shared");
       // A node that does not have the latest counts yet may allow a unit too many.
-      await waitForUsed(nodes.slice(index + 1), "shared", allowed);
+      const stillToTake = nodes.slice(index + 1);
+      await waitForUsed(stillToTake, "shared", allowed);
     }
-    assert.ok(allowed <= 100, `${allowed} of 100`);
+    assert.ok(allowed <= LIMIT, `${allowed} units`);
     for (const node of nodes) assert.equal(await node.check("api"), false);
   });
 });
@@ -245,7 +251,7 @@ test("messages with another secret are rejected, counted and logged", {
       const [alone] = stranger.log(NO_PEERS_MESSAGE);
       assert.partialDeepStrictEqual(alone, { level: "warn", reachable: 1, nodes: 3 });
     });
-    await takeEventually(stranger, 100);
+    await takeEventually(stranger, LIMIT);
 
     const [a] = nodes;
     for (const node of nodes) {
@@ -257,6 +263,7 @@ test("messages with another secret are rejected, counted and logged", {
       );
     }
 
+    // The stranger goes on sending, so its counts have several chances to get in.
     await eventually(async () => {
       const series = 'rate_limiter_gossip_rejected_total{reason="unsigned"}';
       assert.ok((await a!.metric(series))! > 5);

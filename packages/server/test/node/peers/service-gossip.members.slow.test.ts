@@ -7,7 +7,7 @@ import { writeFileSync } from "node:fs";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { freeAddresses } from "tidegate-test-support/gossip-node";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import { inDirectory } from "../../config/support.ts";
 import { ClusterNode, withCluster } from "./cluster.ts";
 
@@ -30,9 +30,35 @@ function takeEventually(node: ClusterNode, cost: number): Promise<void> {
   return eventually(async () => assert.equal(await node.check("api", cost), true));
 }
 
+async function countRejections(node: ClusterNode): Promise<number> {
+  return (await node.metric(UNLISTED_SERIES)) ?? 0;
+}
+
+/** Waits until a node has rejected so many further messages of unlisted senders. */
+async function waitForRejections(node: ClusterNode, { count }: { count: number }): Promise<void> {
+  const before = await countRejections(node);
+  await eventually(async () => assert.ok((await countRejections(node)) >= before + count));
+}
+
+/** A new node is ready after ten rounds, unless its peers reject it. This waits for more than twice as many. */
+async function waitPastUsualStart(node: ClusterNode): Promise<void> {
+  await eventually(async () => {
+    assert.ok((await node.metric("rate_limiter_gossip_rounds_total"))! > 2 * 10);
+  });
+}
+
+/** Asserts that a node shows and logs that the node at the address of this peer does not list it. */
+async function assertReportsRejection(node: ClusterNode, peer: ClusterNode): Promise<void> {
+  assert.match((await node.peer(peer))!.reason!, /403: this node is not in the peer's member list/);
+
+  const [line] = node.log(NOT_LISTED_MESSAGE);
+  assert.partialDeepStrictEqual(line, { level: "warn", peer: peer.address });
+  assert.match(String(line!.remedy), /another cluster, remove it from peers.members/);
+}
+
 test("a node of staging at a dead node's address does not merge the clusters", async (context) => {
   await withCluster(context, FILE, async (nodes, add) => {
-    // The dead node has the lowest address, so it had the primary copy of the changes.
+    // The node with the lowest address keeps the primary copy of the cluster's blocks and overrides. That one dies.
     const [dead, ...production] = nodes.toSorted((a, b) => a.address.localeCompare(b.address));
     await takeEventually(production[0]!, 5);
     await dead!.kill("SIGKILL");
@@ -46,22 +72,13 @@ test("a node of staging at a dead node's address does not merge the clusters", a
     await stagingAtOldAddress.blockAll("api");
     await eventually(async () => assert.equal(await stagingPeer.check("api"), false));
 
-    // Production goes on sending to the address.
-    const before = (await stagingAtOldAddress.metric(UNLISTED_SERIES))!;
-    await eventually(async () =>
-      assert.ok((await stagingAtOldAddress.metric(UNLISTED_SERIES))! > before + 20),
-    );
+    // Production goes on sending to the address, which gives the clusters many chances to merge.
+    await waitForRejections(stagingAtOldAddress, { count: 21 });
 
     for (const node of production) {
       await node.waitForReachable(2);
       assert.equal(await node.used("api"), 5);
-      assert.match(
-        (await node.peer(dead!))!.reason!,
-        /403: this node is not in the peer's member list/,
-      );
-      const [line] = node.log(NOT_LISTED_MESSAGE);
-      assert.partialDeepStrictEqual(line, { level: "warn", peer: dead!.address });
-      assert.match(String(line!.remedy), /another cluster, remove it from peers.members/);
+      await assertReportsRejection(node, dead!);
     }
 
     // The block has not reached production, and staging still has only its two nodes.
@@ -85,10 +102,7 @@ test("a new node waits until a member lists it, and a rolling change of the list
     const [address] = await freeAddresses(1);
     const members = { TIDEGATE_PEERS_MEMBERS: `${a.address},${b.address},${address}` };
     const added = add({ ...members, TIDEGATE_PEERS_PORT: portOf(address!) });
-    // Without the rejections, it would be ready after ten rounds.
-    await eventually(async () => {
-      assert.ok((await added.metric("rate_limiter_gossip_rounds_total"))! > 20);
-    });
+    await waitPastUsualStart(added);
     assert.equal((await added.ready()).status, 503);
     assert.ok(added.log(NOT_LISTED_MESSAGE).length > 0);
 
@@ -100,54 +114,57 @@ test("a new node waits until a member lists it, and a rolling change of the list
       assert.equal(await added.used("api"), 5);
     }
 
-    // No other node lists it now, but it runs on, and still belongs to the cluster.
+    // The new list lacks `removed`. As long as that node runs, it still belongs to the cluster, and its units count.
     await takeEventually(removed, 7);
     await removed.kill("SIGTERM");
 
     // The 5 units from before the change, and the last 7 of the removed node.
     for (const node of [a, b, added]) {
-      await eventually(async () => assert.equal(await node.used("api"), 12));
+      await eventually(async () => assert.equal(await node.used("api"), 5 + 7));
     }
   });
 });
+
+/**
+ * Starts a node that finds its peers by a DNS name, which hosts-file.ts resolves from the file "hosts". With DNS, all
+ * nodes have the same port for their peers, each on its own host.
+ */
+async function startDnsNode(
+  context: TestContext,
+  { directory, host, peersPort }: { directory: string; host: string; peersPort: number },
+): Promise<ClusterNode> {
+  const [http, grpc, admin] = [await freePort(), await freePort(), await freePort()];
+  const node = new ClusterNode([http, grpc, admin, peersPort], `${directory}/tidegate.yaml`, {
+    NODE_OPTIONS: `--import=${new URL("./hosts-file.ts", import.meta.url)}`,
+    HOSTS_FILE: `${directory}/hosts`,
+    TIDEGATE_PEERS_HOST: host,
+    TIDEGATE_PEERS_DNS: `peers.test:${peersPort}`,
+  });
+  context.onTestFinished(async () => {
+    await node.kill("SIGKILL");
+  });
+  return node;
+}
 
 test("nodes that a DNS name gets later are ready only with the counts, and outlast the first one", {
   tags: "long",
   skip: process.platform !== "linux",
 }, async (context) => {
-  // hosts-file.ts makes the nodes resolve their DNS name from the file "hosts". At first, it has only one of them.
   const files = { "tidegate.yaml": FILE, hosts: "127.0.0.2" };
   await inDirectory(files, async (directory) => {
-    const port = await freePort();
-    const nodes: ClusterNode[] = [];
-    context.onTestFinished(async () => {
-      await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
-    });
+    const peersPort = await freePort();
+    const startOn = (host: string) => startDnsNode(context, { directory, host, peersPort });
 
-    for (const host of ["127.0.0.2", "127.0.0.3", "127.0.0.4"]) {
-      // With DNS, all nodes have the same port for their peers, each on its own host.
-      const ports = [await freePort(), await freePort(), await freePort(), port];
-      const node = new ClusterNode(ports, `${directory}/tidegate.yaml`, {
-        NODE_OPTIONS: `--import=${new URL("./hosts-file.ts", import.meta.url)}`,
-        HOSTS_FILE: `${directory}/hosts`,
-        TIDEGATE_PEERS_HOST: host,
-        TIDEGATE_PEERS_DNS: `peers.test:${port}`,
-      });
-      nodes.push(node);
-      if (nodes.length === 1) {
-        await node.waitForReachable(1);
-        assert.equal(await node.check("api", 5), true);
-      }
-    }
+    const first = await startOn("127.0.0.2");
+    await first.waitForReachable(1);
+    assert.equal(await first.check("api", 5), true);
 
     // The first node rejects the other two, and they are not ready, until DNS has them.
-    const [first, ...added] = nodes as [ClusterNode, ...ClusterNode[]];
+    const added = [await startOn("127.0.0.3"), await startOn("127.0.0.4")] as const;
     for (const node of added) {
       // The port of the peers opens before that of HTTP.
       await eventually(() => node.ready());
-      const rejected = async () => (await first.metric(UNLISTED_SERIES)) ?? 0;
-      const before = await rejected();
-      await eventually(async () => assert.ok((await rejected()) > before));
+      await waitForRejections(first, { count: 1 });
       assert.equal((await node.ready()).status, 503);
     }
 
@@ -159,7 +176,7 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
 
     await first.kill("SIGTERM");
     for (const node of added) await node.waitForReachable(2);
-    await takeEventually(added[0]!, 7);
-    await eventually(async () => assert.equal(await added[1]!.used("api"), 12));
+    await takeEventually(added[0], 7);
+    await eventually(async () => assert.equal(await added[1].used("api"), 5 + 7));
   });
 });

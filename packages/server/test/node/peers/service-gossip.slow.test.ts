@@ -1,35 +1,36 @@
-// Services that gossip, inside the process of the test: their readiness, TLS and log. A service has "joined" when it
+// Services that gossip, inside the process of the test: their readiness and their TLS. A service has "joined" when it
 // has received the counts of its peers, or has given up waiting for them. Only then is it ready. `startNode()` starts a
 // bare gossip node of the library, to serve as a peer.
 
 import assert from "node:assert/strict";
 import { Client, credentials } from "@grpc/grpc-js";
 import { fixedWindow, type PolicyOptions, TidegateError } from "tidegate";
-import type { PeerChange } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { startNode, tlsFixture } from "tidegate-test-support/gossip-node";
 import { test } from "vitest";
-import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
 import type { GossipReadiness } from "../../../src/node/reports/status-resources.ts";
-import {
-  createLogLines,
-  createManualStore,
-  createManualTimers,
-  type HttpClient,
-  startTestService,
-} from "../../service-support.ts";
+import { createManualStore, type HttpClient, startTestService } from "../../service-support.ts";
 import { gossipWith } from "./support.ts";
 
-const GOSSIP_SETTINGS = {
-  coordination: "gossip" as const,
-  policies: { login: { limits: [fixedWindow({ limit: 2, window: "365d" })] } },
-};
+const LIMIT = 2;
+const LOGIN = { limits: [fixedWindow({ limit: LIMIT, window: "365d" })] };
+
+/** Returns the settings of a service that gossips with these peers about the policy "login". */
+function settingsWith(peers: Parameters<typeof gossipWith>[0]) {
+  return { coordination: "gossip" as const, policies: { login: LOGIN }, ...gossipWith(peers) };
+}
 
 async function readReadiness(http: HttpClient) {
   const { status, json } = await http("GET", "/readyz");
-  return { status, gossip: (json as { gossip: GossipReadiness }).gossip };
+  const { store, gossip } = json as { store: string; gossip: GossipReadiness };
+  return { status, store, gossip };
+}
+
+async function isLoginAllowed(http: HttpClient): Promise<boolean> {
+  const { json } = await http("POST", "/v1/check", { policy: "login", key: "k" });
+  return (json as { allowed: boolean }).allowed;
 }
 
 /** Returns whether the gRPC health status is SERVING. */
@@ -55,7 +56,7 @@ test("a service waits for a frozen peer, and is then ready over HTTP and gRPC wi
   const proxy = await startFaultProxy({ target: frozenPeer.transport.port });
   context.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
-  const settings = { ...GOSSIP_SETTINGS, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
+  const settings = settingsWith({ members: [`127.0.0.1:${proxy.port}`] });
   const { http, service, log } = await startTestService(context, settings);
   const { grpc, peers } = service.addresses;
 
@@ -86,29 +87,30 @@ test("a service waits for a frozen peer, and is then ready over HTTP and gRPC wi
   assert.equal(log.lines.at(-1)!.message, "stopped");
 });
 
-test("a service can stop before it has joined, and a failed start closes everything", async (context) => {
-  const node = await startNode(context);
-  const members = [`127.0.0.1:${node.transport.port}`];
-  const { service } = await startTestService(context, {
-    ...GOSSIP_SETTINGS,
-    ...gossipWith({ members }),
-  });
+test("a service can stop before it has joined", async (context) => {
+  const { transport } = await startNode(context);
+  const { service } = await startTestService(
+    context,
+    settingsWith({ members: [`127.0.0.1:${transport.port}`] }),
+  );
 
   await service.drain();
+
   assert.equal(await service.ready(), false);
+});
 
-  const withPortInUse = {
-    ...GOSSIP_SETTINGS,
-    ...gossipWith({ members, port: node.transport.port }),
-  };
-  await assert.rejects(startTestService(context, withPortInUse), { field: "peers.port" });
+test("a start fails if the port for peers is in use", async (context) => {
+  const { port } = (await startNode(context)).transport;
+  const settings = settingsWith({ members: [`127.0.0.1:${port}`], port });
 
-  const withUnknownPolicy = {
-    ...GOSSIP_SETTINGS,
-    ...gossipWith({ members }),
-    defaultPolicy: "none",
-  };
-  await assert.rejects(startTestService(context, withUnknownPolicy), { field: "defaultPolicy" });
+  await assert.rejects(startTestService(context, settings), { field: "peers.port" });
+});
+
+test("a start with peers fails if the default policy is unknown", async (context) => {
+  const { port } = (await startNode(context)).transport;
+  const settings = { ...settingsWith({ members: [`127.0.0.1:${port}`] }), defaultPolicy: "none" };
+
+  await assert.rejects(startTestService(context, settings), { field: "defaultPolicy" });
 });
 
 test("a service joins and is ready even if the store of other policies is unreachable", {
@@ -120,29 +122,22 @@ test("a service joins and is ready even if the store of other policies is unreac
   };
   const node = await startNode(context, { members: ["service:1"] });
   const gossip = gossipWith({ members: [node.transport.address], advertise: "service:1" });
-  const login: PolicyOptions = { ...GOSSIP_SETTINGS.policies.login, coordination: "gossip" };
+  const login: PolicyOptions = { ...LOGIN, coordination: "gossip" };
   const policies = { login, api: { limits: [fixedWindow({ limit: 2, window: "1m" })] } };
   const { http, service } = await startTestService(context, { ...gossip, policies }, { store });
 
   assert.equal(await service.ready(), true);
-  const { status, json } = await http("GET", "/readyz");
-  const { store: storeState, gossip: gossipState } = json as {
-    store: string;
-    gossip: GossipReadiness;
-  };
-  assert.equal(status, 200);
-  assert.equal(storeState, "unavailable");
-  assert.equal(gossipState.joined, true);
-
-  const check = await http("POST", "/v1/check", { policy: "login", key: "k" });
-  assert.equal((check.json as { allowed: boolean }).allowed, true);
+  const readiness = await readReadiness(http);
+  assert.equal(readiness.status, 200);
+  assert.equal(readiness.store, "unavailable");
+  assert.equal(readiness.gossip.joined, true);
+  assert.equal(await isLoginAllowed(http), true);
 });
 
 test("the time of a peer's last change stays the same until its next change", async (context) => {
   const ports = [await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
-  const start = (port: number) =>
-    startTestService(context, { ...GOSSIP_SETTINGS, ...gossipWith({ members, port }) });
+  const start = (port: number) => startTestService(context, settingsWith({ members, port }));
   const { http } = await start(ports[0]!);
   const peer = async () =>
     (await readReadiness(http)).gossip.peers.find(({ address }) => address === members[1])!;
@@ -158,21 +153,22 @@ test("the time of a peer's last change stays the same until its next change", as
 test("mutual TLS needs no secret and rejects other certificates", async (context) => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
-  const start = async (index: number, { folder }: { folder: string }) => {
+  const start = async (port: number, identity: { cert: string; key: string }) => {
     const tls = {
-      cert: tlsFixture(`${folder}certificate.pem`),
-      key: tlsFixture(`${folder}key.pem`),
+      cert: tlsFixture(identity.cert),
+      key: tlsFixture(identity.key),
       ca: tlsFixture("nodes/ca.pem"),
     };
-    const settings = gossipWith({ members, tls, port: ports[index]! });
+    const settings = settingsWith({ members, tls, port });
     const { secret: _, ...peers } = settings.peers;
-    return startTestService(context, { ...GOSSIP_SETTINGS, ...settings, peers });
+    return startTestService(context, { ...settings, peers });
   };
 
-  // All trust the authority in nodes/, which has not signed the certificate of the stranger.
-  const a = await start(0, { folder: "nodes/" });
-  const b = await start(1, { folder: "nodes/" });
-  const stranger = await start(2, { folder: "" });
+  const signedByCa = { cert: "nodes/certificate.pem", key: "nodes/key.pem" };
+  const notSignedByCa = { cert: "certificate.pem", key: "key.pem" };
+  const a = await start(ports[0]!, signedByCa);
+  const b = await start(ports[1]!, signedByCa);
+  const stranger = await start(ports[2]!, notSignedByCa);
 
   await eventually(async () => {
     const { gossip } = await readReadiness(a.http);
@@ -182,76 +178,12 @@ test("mutual TLS needs no secret and rejects other certificates", async (context
     assert.match(reason!, /certificate/i);
   });
 
-  // The stranger uses up the limit of 2, but the others must not learn of it. Only the unit from `a` reaches `b`.
+  // The stranger uses up the limit, but the others must not learn of it. Only the unit from `a` reaches `b`.
   await eventually(async () => assert.equal((await readReadiness(stranger.http)).status, 200));
-  await stranger.http("POST", "/v1/check", { policy: "login", key: "k", cost: 2 });
-  await eventually(async () => {
-    const { json } = await a.http("POST", "/v1/check", { policy: "login", key: "k" });
-    assert.equal((json as { allowed: boolean }).allowed, true);
-  });
+  await stranger.http("POST", "/v1/check", { policy: "login", key: "k", cost: LIMIT });
+  await eventually(async () => assert.equal(await isLoginAllowed(a.http), true));
   await eventually(async () => {
     const { json } = await b.http("GET", "/v1/status?policy=login&key=k");
-    assert.equal((json as { remaining: number }).remaining, 1);
+    assert.equal((json as { remaining: number }).remaining, LIMIT - 1);
   });
-});
-
-test("changes of peers and DNS are logged; rejected messages at most every ten seconds", () => {
-  const logger = createLogLines();
-  const timers = createManualTimers();
-  const log = createPeersLog(logger, timers, { usesDns: false });
-  const change = (address: string, region: string, state: PeerChange["peer"]["state"]) => {
-    const peer = { address, region, state, instance: "", sinceMs: 0, lagMs: 0 };
-    log.changed({ peer, reachable: 2, nodes: 3 }, address === "a:1" ? "rejected" : undefined);
-  };
-
-  change("a:1", "", "reachable");
-  change("a:1", "", "unreachable");
-  change("b:1", "eu", "unreachable");
-  change("b:1", "eu", "left");
-
-  // The first rejection of each reason is logged. The next line for "unsigned" says that four were left out.
-  for (let times = 0; times < 5; times += 1) log.rejected("unsigned");
-  log.rejected("version");
-  timers.advance(10_000);
-  log.rejected("unsigned");
-  log.resolved(new Error("ENOTFOUND"), ["a:1", "b:1"]);
-  log.resolved(undefined, ["a:1"]);
-
-  const counts = { reachable: 2, nodes: 3 };
-  const rejected = "rejected a gossip message";
-  const from = "a node with a different peers.secret, or another program";
-  assert.deepEqual(
-    logger.lines.map(({ level, message, fields }) => ({ level, message, fields })),
-    [
-      { level: "info", message: "peer is reachable", fields: { peer: "a:1", ...counts } },
-      {
-        level: "warn",
-        message: "peer is unreachable",
-        fields: { peer: "a:1", ...counts, reason: "rejected" },
-      },
-      {
-        level: "warn",
-        message: "peer is unreachable",
-        fields: { peer: "b:1", region: "eu", ...counts },
-      },
-      { level: "info", message: "peer left", fields: { peer: "b:1", region: "eu", ...counts } },
-      { level: "warn", message: rejected, fields: { reason: "unsigned", from, leftOut: 0 } },
-      {
-        level: "warn",
-        message: rejected,
-        fields: {
-          reason: "version",
-          from: "a node with a different version of Tidegate",
-          leftOut: 0,
-        },
-      },
-      { level: "warn", message: rejected, fields: { reason: "unsigned", from, leftOut: 4 } },
-      {
-        level: "warn",
-        message: "DNS lookup of peers.dns failed; keeping the last known members",
-        fields: { nodes: 2, reason: "ENOTFOUND" },
-      },
-      { level: "info", message: "DNS lookup of peers.dns succeeded again", fields: { nodes: 1 } },
-    ],
-  );
 });

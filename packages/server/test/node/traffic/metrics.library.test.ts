@@ -1,14 +1,11 @@
 // The library has metrics of its own, in "tidegate/opentelemetry". They must equal those of the service, so that one
 // dashboard fits both. The tests send events straight to the telemetry, and read its instruments through a fake meter.
-// That telemetry also passes on the warnings of the library.
-// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { type CircuitState, createLimiter, fixedWindow, type Warning } from "tidegate";
+import { createLimiter, fixedWindow } from "tidegate";
 import type { GossipStatus, InternalTelemetry } from "tidegate/internal";
 import { REMAINING_BOUNDS, SOURCES } from "tidegate/internal/options";
-import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
-import { test, vi } from "vitest";
+import { test } from "vitest";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { GossipCounts } from "../../../../control/src/traffic/gossip-counts.ts";
 import { collectPolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
@@ -16,78 +13,50 @@ import { ServiceTelemetry } from "../../../../control/src/traffic/service-teleme
 import { Overload } from "../../../src/calls/overload.ts";
 import { gossipMetrics } from "../../../src/node/peers/gossip-metrics.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
-import { type Sample, writeMetric } from "../../../src/telemetry/exposition.ts";
 import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { createLogLines, decisionWith } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
-
-type Callback = Parameters<
-  ReturnType<OpenTelemetryMeter["createObservableGauge"]>["addCallback"]
->[0];
-
-/** Creates the telemetry, with a meter that writes the text format of Prometheus. */
-function createTelemetry() {
-  const instruments: { name: string; type: "counter" | "gauge"; read: Callback }[] = [];
-  const creator = (type: "counter" | "gauge") => (name: string) => ({
-    addCallback(read: Callback) {
-      instruments.push({ name, type, read });
-    },
-  });
-  const meter = {
-    createObservableCounter: creator("counter"),
-    createObservableGauge: creator("gauge"),
-  };
-
-  const warnings: Warning[] = [];
-  const telemetry = openTelemetry({ meter, onWarning: (warning) => warnings.push(warning) });
-
-  async function scrape(): Promise<string> {
-    let text = "";
-    for (const { name, type, read } of instruments) {
-      const samples: Sample[] = [];
-      await read({
-        observe(value, labels = {}) {
-          samples.push({ value, labels });
-        },
-      });
-      text += writeMetric({ name, type, help: "", samples });
-    }
-    return text;
-  }
-
-  return { meter, telemetry: telemetry as Required<InternalTelemetry>, warnings, scrape };
-}
-
-const circuitChange = (node: string, state: CircuitState, timeoutMs = 50) => {
-  return { node, timeoutMs, state, reason: "no answer" };
-};
+import { circuitChange, createTelemetry } from "./library-telemetry.ts";
 
 /** Sends events of every kind, so that each metric has values. */
 function sendEvents(telemetry: InternalTelemetry): void {
-  // Decisions on both sides of each bound of the histogram. `slice` gives each source another count, and the flags are
-  // arbitrary, so that series which are mixed up would differ.
-  for (const [index, source] of SOURCES.entries()) {
-    for (const remaining of REMAINING_BOUNDS.flatMap((bound) => [bound, bound + 1]).slice(index)) {
+  sendDecisions(telemetry);
+  sendStoreEvents(telemetry);
+  sendGossipStatus(telemetry);
+}
+
+function sendDecisions(telemetry: InternalTelemetry): void {
+  const aroundHistogramBounds = REMAINING_BOUNDS.flatMap((bound) => [bound, bound + 1]);
+
+  // Each source gets one decision fewer than the last, and the flags vary, so that no two series can be mixed up.
+  for (const [skipped, source] of SOURCES.entries()) {
+    for (const remaining of aroundHistogramBounds.slice(skipped)) {
       const flags = { allowed: remaining % 3 > 0, soft: remaining === 5, nearLimit: remaining < 3 };
       telemetry.onDecision!(decisionWith({ source, remaining, ...flags }), 1);
     }
   }
+
   const trial = decisionWith({ policy: "trial", shadow: true });
   telemetry.onDecision!(trial, 1);
   telemetry.onDecision!(decisionWith({ shadow: true, parts: [decisionWith(), trial] }), 1);
+}
 
+function sendStoreEvents(telemetry: InternalTelemetry): void {
   for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);
   telemetry.count!("memory_evictions", "api");
   telemetry.count!("memory_overflow", "trial");
   telemetry.answeredLate!(decisionWith());
 
   telemetry.onCircuitChange!(circuitChange("a:1", "open"));
-  telemetry.onCircuitChange!(circuitChange("a:1", "closed", 100));
+  telemetry.onCircuitChange!(circuitChange("a:1", "closed", { timeoutMs: 100 }));
   telemetry.onCircuitChange!(circuitChange("b:1", "half-open"));
   telemetry.onCircuitChange!(circuitChange("c:1", "open"));
   telemetry.onCircuitChange!(circuitChange("c:1", "closed"));
   telemetry.shed!();
+}
 
+/** Sends a status with only the fields that metrics are made of. */
+function sendGossipStatus(telemetry: InternalTelemetry): void {
   const status = {
     joined: true,
     rounds: 0,
@@ -118,28 +87,48 @@ async function scrapeService(): Promise<string> {
   return await metrics.write(systemTimers);
 }
 
-test("the same events give the same names, types, labels and values as in the service", async () => {
+async function scrapeLibrary(): Promise<string> {
   const { telemetry, scrape } = createTelemetry();
-
   sendEvents(telemetry);
-  const libraryText = await scrape();
+  return await scrape();
+}
+
+const LIBRARY_METRICS = 19;
+
+function readTypes(text: string) {
+  const lines = text.matchAll(/^# TYPE (\w+) (\w+)$/gm);
+  return Array.from(lines, ([, name, type]) => ({ name: name!, type }));
+}
+
+test("each metric of the library has the name and type of one in the service", async () => {
+  const libraryTypes = readTypes(await scrapeLibrary());
   const serviceText = await scrapeService();
+
+  assert.equal(libraryTypes.length, LIBRARY_METRICS);
+  for (const { name, type } of libraryTypes) {
+    // The library reports a histogram as three gauges.
+    const expected = `# TYPE ${name} ${type}`.replace(/_(bucket|sum|count) gauge/, " histogram");
+    assert.ok(serviceText.includes(expected), expected);
+  }
+});
+
+test("each series of the library has its value in the service, or is 0 if the service lacks it", async () => {
+  const librarySeries = readSeries(await scrapeLibrary());
+  const serviceSeries = readSeries(await scrapeService());
+
+  for (const [series, value] of librarySeries) {
+    assert.equal(value, serviceSeries.get(series) ?? 0, series);
+  }
+});
+
+test("a metric of the library lacks no series that is above 0 in the service", async () => {
+  const libraryText = await scrapeLibrary();
   const librarySeries = readSeries(libraryText);
-  const serviceSeries = readSeries(serviceText);
+  const libraryNames = new Set(readTypes(libraryText).map(({ name }) => name));
 
-  // A series that only one of them has must be 0.
-  for (const [name, value] of librarySeries)
-    assert.equal(value, serviceSeries.get(name) ?? 0, name);
-
-  const types = [...libraryText.matchAll(/^# TYPE (\w+) \w+$/gm)];
-  assert.equal(types.length, 19, "the metrics of the library");
-  for (const [line, name] of types) {
-    // The library reports a histogram of the service as three gauges.
-    assert.ok(serviceText.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
-    for (const [series, value] of serviceSeries) {
-      if (series.split("{")[0] === name)
-        assert.equal(librarySeries.get(series) ?? 0, value, series);
-    }
+  for (const [series, value] of readSeries(await scrapeService())) {
+    const name = series.split("{")[0]!;
+    if (libraryNames.has(name)) assert.equal(librarySeries.get(series) ?? 0, value, series);
   }
 });
 
@@ -180,58 +169,9 @@ test("the series of a policy begin at 0, also if it is added later", async () =>
   }
 });
 
-test("a single ping starts no count, which the alert TidegateStoreDown would see stand still", async () => {
+// A library pings only now and then, and the alert TidegateStoreDown fires if a count of pings stops rising.
+test("pings are not counted", async () => {
   const { telemetry, scrape } = createTelemetry();
   telemetry.storeCalled("ping", "ok");
   assert.doesNotMatch(await scrape(), /ping/);
-});
-
-test("each warning arrives once, and names Redis or the address of the service", () => {
-  const { telemetry, warnings } = createTelemetry();
-
-  // The node "" is a single Redis, and a URL is a service. The failed probe in the middle causes no warning.
-  for (const node of ["", "http://a:1", "unix:/b"]) {
-    for (const state of ["open", "half-open", "open", "closed"] as const) {
-      telemetry.onCircuitChange(circuitChange(node, state));
-    }
-  }
-  for (const policy of ["api", "login"]) {
-    telemetry.shed();
-    telemetry.count("memory_overflow", policy);
-  }
-  telemetry.onWarning({ code: "TIDEGATE_STORE_SLOW", message: "slow" });
-
-  const expected = [
-    /STORE_UNAVAILABLE .*Check that the store is running/,
-    /STORE_BACK The shared store/,
-    /STORE_UNAVAILABLE The Tidegate service at http:\/\/a:1/,
-    /STORE_BACK The Tidegate service/,
-    /STORE_UNAVAILABLE The Tidegate service at unix:\/b/,
-    /STORE_BACK The Tidegate service/,
-    /OVERLOADED/,
-    /MEMORY_FULL .*policy api/,
-    /STORE_SLOW/,
-  ];
-  assert.equal(warnings.length, expected.length);
-  for (const [index, { code, message }] of warnings.entries()) {
-    assert.match(`${code} ${message}`, expected[index]!);
-  }
-});
-
-test("warnings go to the process by default", () => {
-  const emitWarning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-
-  openTelemetry({ meter: createTelemetry().meter }).onCircuitChange!(circuitChange("", "open"));
-
-  assert.match(String(emitWarning.mock.calls[0]?.[0]), /Limits are not enforced/);
-});
-
-test("wrong options are rejected by name", () => {
-  const { meter } = createTelemetry();
-  assert.throws(() => openTelemetry({ meter: {} as never }), /meter must be a Meter/);
-  assert.throws(
-    () => openTelemetry({ meter, onWarning: 1 as never }),
-    /onWarning must be a function/,
-  );
-  assert.throws(() => openTelemetry({ meter, onWarnng: 1 } as never), /did you mean "onWarning"/);
 });

@@ -4,17 +4,15 @@
 // allowed, local decision of the policy "api".
 
 import assert from "node:assert/strict";
-import { fileURLToPath } from "node:url";
 import { SOURCES } from "tidegate/internal/options";
 import { test } from "vitest";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import type { PolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";
 import { StoreCircuits } from "../../../../control/src/traffic/store-circuits.ts";
-import { watchCertificates } from "../../../src/access/certificates.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
 import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
-import { createLogLines, decisionWith } from "../../service-support.ts";
+import { decisionWith } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 
 /** A policy that counts in memory, and has neither soft limits nor shadow mode. */
@@ -25,10 +23,11 @@ const LOCAL: PolicyFacts = {
   onStoreFailure: "allow",
 };
 
+/** Only the nodes of a Redis Cluster have names. */
+const SINGLE_REDIS = "";
+
 /** The values of the gauge rate_limiter_store_circuit_state. */
 const CIRCUIT = { closed: 0, halfOpen: 1, open: 2 };
-
-const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", import.meta.url);
 
 /** Returns the metrics of the service as text, without those of the process. */
 function metricsOf(telemetry: ServiceTelemetry): Promise<string> {
@@ -67,21 +66,6 @@ test("a name with quotes, backslashes and line breaks stays one label", async ()
     await metricsOf(telemetry),
     /^rate_limiter_hits_total\{policy="a\\"b\\\\c\\nd"\} 0$/m,
   );
-});
-
-test("the expiry of a certificate is a metric", async () => {
-  const tls = { cert: fileURLToPath(CERTIFICATE) };
-  const ports = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
-
-  watchCertificates(
-    { tls: { clientCertificate: "required" }, peers: { tls } },
-    undefined,
-    ports as never,
-  ).stop();
-
-  const series = readSeries(await ports.metrics.write(systemTimers));
-  const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
-  assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");
 });
 
 test("calls to Redis are counted by operation and status", async () => {
@@ -134,15 +118,23 @@ test("flags that a policy can set have a series from the start", async () => {
     'rate_limiter_near_limit_total{policy="trial"}': 1,
     'rate_limiter_shadow_denied_total{policy="trial"}': 1,
   });
+});
+
+test("a request that only shadow mode lets pass is counted as allowed", async () => {
+  const telemetry = new ServiceTelemetry({ trial: { ...LOCAL, shadow: true } });
+
+  telemetry.onDecision(decisionWith({ shadow: true, nearLimit: true, policy: "trial" }));
+  telemetry.onDecision(decisionWith({ policy: "trial" }));
 
   const series = readSeries(await metricsOf(telemetry));
-  const count = (allowed: boolean) => {
-    return series.get(
-      `rate_limiter_request_total{policy="trial",allowed="${allowed}",source="local"}`,
-    );
-  };
-  assert.equal(count(true), 2, "what a shadow denied was allowed");
-  assert.equal(count(false), 0);
+  assert.equal(
+    series.get('rate_limiter_request_total{policy="trial",allowed="true",source="local"}'),
+    2,
+  );
+  assert.equal(
+    series.get('rate_limiter_request_total{policy="trial",allowed="false",source="local"}'),
+    0,
+  );
 });
 
 test("a hybrid policy has the series of all sources from the start", async () => {
@@ -153,7 +145,16 @@ test("a hybrid policy has the series of all sources from the start", async () =>
     const name = `rate_limiter_request_total{policy="hot",allowed="true",source="${source}"}`;
     assert.equal(series.get(name), 0);
   }
-  assert.ok(telemetry.storeCalls.has("announce"), "hybrid nodes announce themselves in the store");
+});
+
+test('the store call "announce" is expected with hybrid, and if nodes share a limit in an outage', () => {
+  const hybrid = new ServiceTelemetry({ api: { ...LOCAL, source: "credit" } });
+  const sharing = new ServiceTelemetry({
+    api: { ...LOCAL, source: "store", onStoreFailure: "share" },
+  });
+
+  assert.ok(hybrid.storeCalls.has("announce"));
+  assert.ok(sharing.storeCalls.has("announce"));
 });
 
 test("a policy that is added later has its series at once, also under the label of all others", async () => {
@@ -164,11 +165,14 @@ test("a policy that is added later has its series at once, also under the label 
     telemetry.setPolicy(`p${index}`, { ...LOCAL, source: index % 150 === 0 ? "store" : "local" });
   }
 
-  const text = await metricsOf(telemetry);
-
-  // Only a policy that uses the store has the source "cache". Find the policy label before each such series.
-  const policiesWithCache = text.match(/[^"]+(?=",allowed="false",source="cache"\} 0)/g);
-  assert.deepEqual(policiesWithCache, ["p0", "(other)"]);
+  // Only a policy that uses the store has the source "cache".
+  assert.deepEqual(
+    Object.entries(await seriesMatching(telemetry, /allowed="false",source="cache"/)),
+    [
+      ['rate_limiter_request_total{policy="p0",allowed="false",source="cache"}', 0],
+      ['rate_limiter_request_total{policy="(other)",allowed="false",source="cache"}', 0],
+    ],
+  );
 });
 
 test("an unknown policy creates no series", async () => {
@@ -215,7 +219,7 @@ test("the possible sources have a series before the first request", async () => 
 test("store failures have a series from the start, only for possible modes", async () => {
   const stored: PolicyFacts = { ...LOCAL, source: "store" };
   const circuits = new StoreCircuits();
-  circuits.expect("");
+  circuits.expect(SINGLE_REDIS);
   const telemetry = new ServiceTelemetry(
     {
       api: stored,
@@ -235,10 +239,6 @@ test("store failures have a series from the start, only for possible modes", asy
     'rate_limiter_late_answers_total{policy="search"}': 0,
   };
   assert.deepEqual(await failureSeries(telemetry), atStart);
-  assert.ok(
-    telemetry.storeCalls.has("announce"),
-    "to share a limit, nodes announce themselves in the store",
-  );
 
   telemetry.onDecision(decisionWith({ source: "fail-open" }));
   telemetry.onDecision(decisionWith({ source: "fail-open", allowed: false }));
@@ -251,7 +251,12 @@ test("store failures have a series from the start, only for possible modes", asy
   telemetry.onDecision(decisionWith({ source: "fail-open", policy: "nope" }));
   telemetry.answeredLate(decisionWith({ policy: "login" }));
   telemetry.answeredLate(decisionWith({ policy: "nope" }));
-  telemetry.onCircuitChange({ node: "", timeoutMs: 50, state: "open", reason: "refused" });
+  telemetry.onCircuitChange({
+    node: SINGLE_REDIS,
+    timeoutMs: 50,
+    state: "open",
+    reason: "refused",
+  });
   assert.deepEqual(await failureSeries(telemetry), {
     ...atStart,
     'rate_limiter_store_circuit_state{node=""}': CIRCUIT.open,
@@ -261,7 +266,12 @@ test("store failures have a series from the start, only for possible modes", asy
     'rate_limiter_late_answers_total{policy="login"}': 1,
   });
 
-  telemetry.onCircuitChange({ node: "", timeoutMs: 50, state: "half-open", reason: undefined });
+  telemetry.onCircuitChange({
+    node: SINGLE_REDIS,
+    timeoutMs: 50,
+    state: "half-open",
+    reason: undefined,
+  });
   const state = 'rate_limiter_store_circuit_state{node=""}';
   assert.equal((await failureSeries(telemetry))[state], CIRCUIT.halfOpen);
 });

@@ -1,0 +1,60 @@
+// The reader takes the bytes of a file, which may be packed with gzip or not be UTF-8. streamLog() reads several files
+// as one log, in chunks.
+
+import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
+import { test } from "vitest";
+import { readLog, streamLog } from "../../src/logs/read-log.ts";
+import { COMBINED } from "./support.ts";
+
+test("a gzip file is unpacked", () => {
+  const packed = readLog(gzipSync(COMBINED));
+
+  assert.ok("requests" in packed);
+  assert.equal(packed.requests.length, 3);
+});
+
+test("a broken gzip file is rejected", () => {
+  // The magic number of gzip, and then nonsense.
+  const broken = readLog(Uint8Array.of(0x1f, 0x8b, 1, 2));
+
+  assert.ok("wrong" in broken);
+  assert.match(broken.wrong, /^must be a text file of at most .* or a gzip file of one$/);
+});
+
+test("text that is not UTF-8 is read", () => {
+  const latin1 = Buffer.from(
+    'a - M\u00fcller [31/Jan/2026:12:00:00 +0000] "GET / H" 200 1',
+    "latin1",
+  );
+
+  const log = readLog(latin1, { key: "user" });
+
+  assert.ok("requests" in log);
+  assert.equal([...log.requests][0]!.key, "M\u00fcller");
+});
+
+const FILES: Record<string, Buffer> = {
+  plain: Buffer.from("\ufeffms,key\r\n1,M\u00fcller"),
+  packed: gzipSync("key,ms\nb,2\n,3\n"),
+  empty: Buffer.of(),
+  cut: gzipSync(COMBINED).subarray(0, 30),
+};
+
+async function* openByteByByte(file: string) {
+  for (const byte of FILES[file]!) yield Uint8Array.of(byte);
+}
+
+test("a chunk may end at any byte, and each file has its own header", async () => {
+  const log = await streamLog(["plain", "empty", "packed"], openByteByByte, {});
+
+  assert.ok("requests" in log);
+  assert.deepEqual([...log.callers.keys()], ["M\u00fcller", "b"]);
+  assert.match(log.firstSkipped!, /^line 3 of packed has no caller/);
+});
+
+test("a gzip file that ends too early is rejected by its name", async () => {
+  const log = await streamLog(["plain", "cut"], openByteByByte, {});
+
+  assert.deepEqual(log, { wrong: "cannot be read: unexpected end of file", file: "cut" });
+});
