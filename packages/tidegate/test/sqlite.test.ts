@@ -8,11 +8,8 @@ import { sized } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { beforeAll, test } from "vitest";
-import {
-  equalsMemory,
-  onDatabase,
-  raceWithKills,
-} from "../../../test/behaviour/integration/database-suites.ts";
+import { equalsMemory, onDatabase } from "../../../test/behaviour/integration/database-suites.ts";
+import { raceWithKills } from "../../../test/behaviour/integration/race-with-kills.ts";
 import { storeContract } from "../../../test/behaviour/integration/store-contract.ts";
 import { SqliteDatabase } from "../src/stores/sql/sqlite-database.ts";
 

@@ -30,8 +30,9 @@ const isShared = (name: CoordinationName) => name === "central" || name === "hyb
 
 /** The forward auth and Envoy's rules count in the policy "web", and CL.THROTTLE in "api". */
 async function configurationOf(policies: Policies, coordination: CoordinationName) {
-  // Under gossip, a request chooses no limits.
-  const mayChooseLimits = coordination !== "gossip";
+  const isGossip = coordination === "gossip";
+  // Under gossip, a request can choose neither a plan nor limits, as CL.THROTTLE does.
+  const mayChooseLimits = !isGossip;
   const endpoint = (cost: number) => ({
     policy: "web",
     key: "header:X-Key",
@@ -50,7 +51,7 @@ async function configurationOf(policies: Policies, coordination: CoordinationNam
     ports: { http: 0, grpc: 0, admin: 0 },
     coordination,
     store: isShared(coordination) ? `redis://${NOBODY}` : undefined,
-    peers: mayChooseLimits ? undefined : { port: 0, members: [NOBODY], secret: TOKEN },
+    peers: isGossip ? { port: 0, members: [NOBODY], secret: TOKEN } : undefined,
     resp: { port: 0, throttlePolicy: mayChooseLimits ? "api" : undefined },
     access: ACCESS,
     policies: Object.fromEntries(
@@ -73,20 +74,23 @@ function createPolicyChanger(
   const admin = adminOf(service.addresses.admin.port, TOKEN);
   const policiesInFile = { ...initialPolicies };
   let lastChange = { id: "" };
-  return async function change({ kind, policy, options, override }: Change) {
-    if (kind === "undo") {
-      await admin.undo(lastChange);
-    } else if (override !== undefined) {
-      lastChange = await admin.override(override, policy);
-    } else if (kind === "change") {
-      const { overrides: _, ...definition } = { ...options, ...PATIENT };
-      lastChange = await admin.call("PUT", `/policies/${policy}`, { definition });
-    } else {
-      policiesInFile[policy] = options;
-      await service.reload({
-        configuration: await configurationOf(policiesInFile, coordination),
-      });
-    }
+
+  async function putPolicy({ policy, options }: Change) {
+    const { overrides: _, ...definition } = { ...options, ...PATIENT };
+    lastChange = await admin.call("PUT", `/policies/${policy}`, { definition });
+  }
+
+  async function reloadFile({ policy, options }: Change) {
+    policiesInFile[policy] = options;
+    await service.reload({ configuration: await configurationOf(policiesInFile, coordination) });
+  }
+
+  return async (change: Change) => {
+    const { kind, policy, override } = change;
+    if (kind === "undo") await admin.undo(lastChange);
+    else if (override !== undefined) lastChange = await admin.override(override, policy);
+    else if (kind === "change") await putPolicy(change);
+    else await reloadFile(change);
   };
 }
 
@@ -96,13 +100,16 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     const timer = createManualTimer(clock);
     const store = isShared(coordination) && createSharedStore(clock, { slots: true });
     if (store && coordination === "hybrid") addNodeList(store);
-    const ports = {
+    const dependencies = {
       logger: createLogLines(),
       clock,
       timer,
       ...(store && { store }),
     };
-    const service = await startService(await configurationOf(initialPolicies, coordination), ports);
+    const service = await startService(
+      await configurationOf(initialPolicies, coordination),
+      dependencies,
+    );
     // With gossip, the node waits for its peer in vain, and is alone then.
     if (coordination === "gossip") await timer.advanceMs(30_000);
     await service.ready();

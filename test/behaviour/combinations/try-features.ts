@@ -4,14 +4,7 @@
 // is allowed.
 
 import assert from "node:assert/strict";
-import {
-  type CheckOptions,
-  type CoordinationName,
-  type Held,
-  type Limit,
-  type PolicyOptions,
-  TidegateError,
-} from "tidegate";
+import { type CoordinationName, type Held, TidegateError } from "tidegate";
 import { createClient } from "tidegate-client";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
@@ -21,7 +14,7 @@ import {
 } from "../../../packages/server/test/service-support.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
-import type { Request } from "./draw-history.ts";
+import { type Combination, combine, FEATURES, type Feature } from "./features.ts";
 import { inMemory, inSlots, libraryWorld } from "./library-worlds.ts";
 import { openFrontends } from "./service-frontends.ts";
 import { ACCESS, TOKEN } from "./service-world.ts";
@@ -31,62 +24,8 @@ export const COORDINATIONS = ["local", "central", "hybrid", "gossip"] as const;
 
 const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
 
-/** The settings of a feature: of the policy, the request, the call, and a forward auth endpoint or rule of Envoy. */
-interface Feature {
-  readonly policy?: Partial<PolicyOptions>;
-  readonly request?: Partial<Request>;
-  readonly options?: CheckOptions;
-  readonly isList?: boolean;
-  readonly proxy?: object;
-}
-
-const WINDOW: Limit = { algorithm: "fixed-window", limit: 1_000, window: "1d", name: "day" };
-const LOG: Limit = { algorithm: "sliding-log", limit: 1_000, window: "1s", name: "log" };
-const QUEUE: Limit = { algorithm: "leaky-bucket", rate: "1000/s", queue: 50, name: "queue" };
-const PERMITS: Limit = { algorithm: "concurrency", limit: 1_000, ttl: "1m", name: "jobs" };
-const featureOfLimit = (limit: Limit): Feature => ({ policy: { limits: [limit] } });
-const featureOfOverride = (override: object) => ({
-  policy: { overrides: [{ key: "ann", ...override }] },
-});
-
-/** By their names in the table of docs/calls.md. */
-const FEATURES: Record<string, Feature> = {
-  "any policy": {},
-
-  // Limits
-  "`token-bucket`": featureOfLimit({ algorithm: "token-bucket", capacity: 1_000, refill: "1/s" }),
-  "`sliding-window`": featureOfLimit({ algorithm: "sliding-window", limit: 1_000, window: "2s" }),
-  "`calendar-window`": featureOfLimit({ algorithm: "calendar-window", limit: 1_000, per: "day" }),
-  "`sliding-log`": featureOfLimit(LOG),
-  "`leaky-bucket`": featureOfLimit(QUEUE),
-  "`concurrency`": featureOfLimit(PERMITS),
-  "a soft limit": featureOfLimit({ ...WINDOW, name: "soft", soft: true }),
-  units: {
-    ...featureOfLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),
-    request: { cost: { tokens: 2 } },
-  },
-
-  // Options of the policy
-  "`thresholds`": { policy: { thresholds: { day: [0.001] } } },
-  "`shadow`": { policy: { shadow: true } },
-  "`blockFor`": { policy: { blockFor: "1s" } },
-
-  // Choices of the request
-  "a request's `plan`": { request: { plan: "pro" }, proxy: { plan: "pro" } },
-  "a request's `limits`": { request: { limits: [WINDOW] } },
-
-  // Overrides
-  "an override's `plan`": featureOfOverride({ plan: "pro" }),
-  "an override with a log": featureOfOverride({ limits: [LOG] }),
-  "an override with permits": featureOfOverride({ limits: [PERMITS] }),
-  "`unlimited`": featureOfOverride({ unlimited: true }),
-  "`blocked`": featureOfOverride({ blocked: true }),
-
-  // Forms of the call
-  "a list": { isList: true },
-  "`id`": { options: { id: "one" } },
-  "`chargeDenied`": { options: { chargeDenied: true } },
-};
+/** The `call` of a try that only creates the policy, or reads the configuration. */
+const NO_CALL = "";
 
 /** One try. `other` is a second feature; only the library gets pairs. */
 export interface Try {
@@ -94,7 +33,7 @@ export interface Try {
   readonly other: string;
   readonly coordination: CoordinationName;
   readonly frontend: string;
-  /** "" if the policy or the configuration is tried. */
+  /** The name of a method, or NO_CALL. */
   readonly call: string;
   readonly isRejected: boolean;
 }
@@ -103,17 +42,6 @@ type CallResult = Pick<Try, "frontend" | "call" | "isRejected">;
 
 /** How HTTP, gRPC, the Redis protocol and the admin API reject a request. */
 const REJECTION = /invalid-request|INVALID_ARGUMENT|ReplyError: ERR|^Error: 400/;
-
-/** Returns the policy, the requests and the options that have one feature, or two. */
-function combine(a: Feature, b: Feature = {}) {
-  const limits = [WINDOW, ...(a.policy?.limits ?? []), ...(b.policy?.limits ?? [])];
-  const web = { plans: { pro: [WINDOW] }, ...a.policy, ...b.policy, limits };
-  const request = { policy: "web", key: "ann", ...a.request, ...b.request };
-  const requests = a.isList || b.isList ? [request, { ...request, key: "bob" }] : request;
-  return { policies: { web }, request, requests, options: { ...a.options, ...b.options } };
-}
-
-type Combination = ReturnType<typeof combine>;
 
 /** Resolves to whether a try is rejected. Any other error is a fault. */
 async function rejects(attempt: () => Promise<unknown>): Promise<boolean> {
@@ -138,40 +66,45 @@ async function tryCalls(
 ): Promise<CallResult[]> {
   if (frontend.can?.([requests].flat(), given.id) === false) return [];
 
-  const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
-  const { cost: _, ...key } = request;
-  let held: Held | undefined;
-  const calls = {
-    check: () => frontend.check!(requests, options()),
-    peek: () => frontend.peek!(request),
-    usage: () => frontend.usage!(key),
-    async reserve() {
-      const { id } = await frontend.reserve!(requests, { id: options().id, ttl: "1000ms" });
-      held = { id, requests: [requests].flat() };
-    },
-    extend: () => frontend.extend!(held!),
-    settle: () => frontend.settle!(held!, 1),
-    schedule: () => frontend.schedule!(requests, undefined, { retry: false }),
-    refund: () => frontend.refund!(request),
-    block: () => frontend.block!(key, "1000ms"),
-    reset: () => frontend.reset!(frontend.can === undefined ? key : { policy: "web", key: "ann" }),
-  };
-
-  const tries = [];
-  for (const [call, attempt] of Object.entries(calls)) {
-    const lacksReservation = held === undefined && ["extend", "settle"].includes(call);
-    if (!(call in frontend) || lacksReservation) continue;
-
-    const isRejected = await rejects(() => finish<unknown>(attempt()));
+  const tries: CallResult[] = [];
+  async function tryCall(call: string, attempt: () => Promise<unknown>): Promise<void> {
+    if (!(call in frontend)) return;
+    const isRejected = await rejects(() => finish(attempt()));
     tries.push({ frontend: frontend.name, call, isRejected });
   }
+
+  const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
+  const { cost: _, ...key } = request;
+  await tryCall("check", () => frontend.check!(requests, options()));
+  await tryCall("peek", () => frontend.peek!(request));
+  await tryCall("usage", () => frontend.usage!(key));
+
+  let held: Held | undefined;
+  await tryCall("reserve", async () => {
+    const { id } = await frontend.reserve!(requests, { id: options().id, ttl: "1000ms" });
+    held = { id, requests: [requests].flat() };
+  });
+  if (held !== undefined) {
+    await tryCall("extend", () => frontend.extend!(held!));
+    await tryCall("settle", () => frontend.settle!(held!, 1));
+  }
+
+  await tryCall("schedule", () => frontend.schedule!(requests, undefined, { retry: false }));
+  await tryCall("refund", () => frontend.refund!(request));
+  await tryCall("block", () => frontend.block!(key, "1000ms"));
+
+  // A frontend that cannot express every request resets the bare key, without a plan or limits.
+  const expressesEveryRequest = frontend.can === undefined;
+  const keyToReset = expressesEveryRequest ? key : { policy: "web", key: "ann" };
+  await tryCall("reset", () => frontend.reset!(keyToReset));
   return tries;
 }
 
 async function tryLibrary(coordination: CoordinationName, combination: Combination) {
   const kind = libraryWorld(coordination, 1, isShared(coordination) ? inSlots : inMemory);
   const opening = kind.open(combination.policies, 1);
-  if (await rejects(() => opening)) return [{ frontend: "library", call: "", isRejected: true }];
+  if (await rejects(() => opening))
+    return [{ frontend: "library", call: NO_CALL, isRejected: true }];
 
   const world = await opening;
   const tries = await tryCalls(
@@ -205,7 +138,7 @@ async function openService(context: Scope, coordination: CoordinationName) {
   const ports = isShared(coordination) ? { clock, store: createSharedStore(clock) } : {};
   const first = await configure({ policies: combine({}).policies });
   const { service } = await startTestService(context, first, ports);
-  // Before that, a gossip node has no usage to show.
+  // A gossip node shows no usage until it is ready.
   assert.ok(await service.ready());
 
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
@@ -240,7 +173,7 @@ async function tryService(opened: OpenService, feature: Feature) {
   const tries = [];
   for (const [frontend, settings] of Object.entries(proxies)) {
     const isRejected = await rejects(() => configure({ policies, ...settings }));
-    tries.push({ frontend, call: "", isRejected });
+    tries.push({ frontend, call: NO_CALL, isRejected });
   }
 
   await service.reload({ configuration: await configure({ policies }) });
@@ -264,7 +197,7 @@ async function tryFeature(
 
   const alone = await tryLibrary(coordination, combine(settings));
   const tries = toTries(alone);
-  const isPolicyRejected = alone[0]?.call === "";
+  const isPolicyRejected = alone.some(({ call }) => call === NO_CALL);
   if (service === undefined || isPolicyRejected) return tries;
 
   tries.push(...toTries(await tryService(service, settings)));

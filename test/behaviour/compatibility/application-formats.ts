@@ -15,7 +15,7 @@ import type { Scope } from "tidegate-test-support/suite-scope";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import type { StoredFormat } from "./format.ts";
 import { dumpRedis, type RedisDump, redisWith } from "./library-formats.ts";
-import { listNodeOf } from "./service-formats.ts";
+import { markRecordedNodeAlive } from "./service-formats.ts";
 
 const ADMIN_PREFIX = "tidegate:{admin}";
 const HISTORY_SETTINGS = { enabled: true, keep: 3_600_000, keys: "off" } as const;
@@ -62,7 +62,7 @@ export const redisOfApplications: StoredFormat<RedisDump> = {
     // A new dashboard lists the recorded process, and explains a key by the recorded policy and override.
     const dashboard = await startDashboard(context, url);
     await eventually(async () => {
-      const { name } = await listNodeOf(server, dump);
+      const { name } = await markRecordedNodeAlive(server, dump);
       const { nodes } = await dashboard.status();
       assert.equal(nodes.find((node) => node.name === name)?.application, "shop");
     });

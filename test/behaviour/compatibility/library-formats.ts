@@ -1,38 +1,23 @@
-// The formats of the library that outlast a process or pass between versions: values in Redis, rows, the calls to
-// Durable Objects, and gossip. For each, record() makes the calls of story.ts and returns a sample of what this version
+// The formats of the library's stores that outlast a process or pass between versions: values in Redis, rows, and the
+// calls to Durable Objects. For each, record() makes the calls of story.ts and returns a sample of what this version
 // wrote. read() loads the sample of any version, and expects the counts of that story.
 
 import assert from "node:assert/strict";
 import { createLimiter, manualClock } from "tidegate";
-import { gossip } from "tidegate/gossip";
-import { type InternalTelemetry, wrapStore } from "tidegate/internal";
-import { eventually } from "tidegate-test-support/eventually";
+import { wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { asShared, type StoreProtocol } from "tidegate-test-support/stores";
 import type { Scope } from "tidegate-test-support/suite-scope";
-import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
 import type { StoredFormat } from "./format.ts";
-import {
-  DIVISIBLE,
-  expectCounts,
-  expectStory,
-  POLICIES,
-  runningClock,
-  START,
-  writeCounts,
-  writeStory,
-} from "./story.ts";
+import { expectStory, POLICIES, START, writeStory } from "./story.ts";
 
-export const SECRET = "the secret of the samples";
 const NOW_US = 1_000 * Date.parse(START);
 const OBJECT_COUNT = 16;
-/** A message of gossip ends with its signature. */
-const SIGNATURE_BYTES = 32;
 
 /** Creates a limiter for the story. Its timer never fires, so no call times out, however busy the machine is. */
 export function limiterOn(store: StoreProtocol) {
@@ -129,7 +114,7 @@ export function openObjects(saved: readonly ObjectRow[] = []) {
     return response;
   };
 
-  const rows = () =>
+  const readRows = () =>
     storages.flatMap(({ sql }, object) =>
       sql
         .exec("SELECT name, state, expires FROM tidegate_counts")
@@ -142,14 +127,14 @@ export function openObjects(saved: readonly ObjectRow[] = []) {
     answer(numberOf(name), body),
   );
 
-  return { store, calls, answer, rows };
+  return { store, calls, answer, readRows };
 }
 
 export const rows: StoredFormat<ObjectRow[]> = {
   async record() {
     const objects = openObjects();
     await writeStory(limiterOn(objects.store));
-    return objects.rows();
+    return objects.readRows();
   },
   read: (_, saved) => expectStory(limiterOn(openObjects(saved).store)),
 };
@@ -174,78 +159,3 @@ export const objectCalls: StoredFormat<ReturnType<typeof openObjects>["calls"]> 
     assert.deepEqual(responses, []);
   },
 };
-
-// Gossip
-
-/** Starts the node "a" or "b". `send` gets its messages. */
-export function openPeer(
-  context: Scope,
-  address: string,
-  send: (message: Uint8Array) => void = () => {},
-  telemetry?: InternalTelemetry,
-) {
-  const { promise: opened, resolve } = Promise.withResolvers<(message: Uint8Array) => void>();
-  const transport = {
-    address,
-    members: () => ["a", "b"],
-    open: resolve,
-    send: (_: string, message: Uint8Array) => send(message.slice()),
-    close() {},
-  };
-
-  const limiter = createLimiter({
-    coordination: "gossip",
-    gossip: gossip({ transport, secret: SECRET, interval: "10ms" }),
-    policies: DIVISIBLE,
-    clock: runningClock(),
-    ...(telemetry && { telemetry }),
-  });
-  context.onTestFinished(() => limiter.close());
-
-  return { limiter, receive: (message: Uint8Array) => opened.then((receive) => receive(message)) };
-}
-
-/** The messages from "a" to "b", in Base64. */
-export const gossipMessages: StoredFormat<string[]> = {
-  async record(context) {
-    const messages: string[] = [];
-    const a = openPeer(context, "a", (message) => {
-      messages.push(Buffer.from(message).toString("base64"));
-      b.receive(message);
-    });
-    const b = openPeer(context, "b", (message) => a.receive(message));
-
-    await Promise.all([a.limiter.ping(), b.limiter.ping()]);
-    await writeCounts(a.limiter);
-    await eventually(() => expectCounts(b.limiter));
-    return [...messages];
-  },
-  async read(context, messages) {
-    const rejected: unknown[] = [];
-    const gossiped: InternalTelemetry["gossiped"] = ({ reason }) => {
-      if (reason) rejected.push(reason);
-    };
-    const b = openPeer(context, "b", undefined, { gossiped });
-
-    for (const message of messages) await b.receive(Buffer.from(message, "base64"));
-    assert.deepEqual(rejected, []);
-
-    // A node counts no answer that is replayed, so decode the messages here. The sample `gossipFiles` shows that it
-    // applies counts in the same layout.
-    const decoded = messages.map(decodeMessage);
-    assert.ok(decoded.every(({ header }) => header.address === "a" && header.to === "b"));
-
-    const countsOfAnn = decoded
-      .flatMap(({ deltas }) => deltas.flatMap(({ registers }) => registers))
-      .flatMap(({ names, units }) => (names?.key === "ann" ? `${names.policy} ${units}` : []));
-    // writeCounts() takes 3 units under each policy.
-    assert.deepEqual(
-      new Set(countsOfAnn),
-      new Set(["bucket 3", "fixed 3", "sliding 3", "month 3"]),
-    );
-  },
-};
-
-function decodeMessage(base64: string) {
-  return readMessage(Buffer.from(base64, "base64").subarray(0, -SIGNATURE_BYTES));
-}

@@ -10,31 +10,18 @@ import { createHmac, hash } from "node:crypto";
 import { brotliCompressSync, crc32 } from "node:zlib";
 import { createLimiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { createClient, localFallback } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/step-store.ts";
 import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
-import {
-  limiterOn,
-  type ObjectRow,
-  openObjects,
-  openPeer,
-  redisWith,
-  SECRET,
-} from "./library-formats.ts";
+import { openPeer, SECRET } from "./gossip-format.ts";
+import { limiterOn, type ObjectRow, openObjects, redisWith } from "./library-formats.ts";
+import { openAdminPeer } from "./peer-format.ts";
+import { type DatabaseRows, startWith } from "./sample-service.ts";
 import { readSample } from "./samples.ts";
-import {
-  aloneWithGossip,
-  type DataFiles,
-  expectClientReads,
-  listNodeOf,
-  openAdminPeer,
-  startWith,
-  withRedis,
-} from "./service-formats.ts";
+import { aloneWithGossip, markRecordedNodeAlive, withRedis } from "./service-formats.ts";
 import { DIVISIBLE } from "./story.ts";
 
 const ANN = { policy: "fixed", key: "ann" };
@@ -42,14 +29,13 @@ const ANN = { policy: "fixed", key: "ann" };
 type Edit = (text: string) => string;
 
 /** Edits the rows of a service's database whose "table/key" matches `paths`. */
-function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
-  const entries = Object.entries(files);
+function editRows(rows: DatabaseRows, paths: RegExp, edit: Edit): DatabaseRows {
   return Object.fromEntries(
-    entries.map(([path, text]) => [path, paths.test(path) ? edit(text) : text]),
+    Object.entries(rows).map(([path, text]) => [path, paths.test(path) ? edit(text) : text]),
   );
 }
 
-const editCounts = (files: DataFiles, edit: Edit) => editFiles(files, /^counts/, edit);
+const editCounts = (rows: DatabaseRows, edit: Edit) => editRows(rows, /^counts/, edit);
 
 // Saved counts
 
@@ -83,7 +69,7 @@ for (const { name, edit, message } of NEWER_PAGES) {
     await assert.rejects(limiter.refund(ANN), message);
     await assert.rejects(limiter.usage(ANN), /run one version, and delete old rows/);
     assert.equal((await limiter.check(ANN)).source, "fail-open");
-    assert.deepEqual(objects.rows(), saved);
+    assert.deepEqual(objects.readRows(), saved);
   });
 
   test(`a file of counts with a newer ${name} is reported, and kept`, async (context) => {
@@ -95,7 +81,7 @@ for (const { name, edit, message } of NEWER_PAGES) {
     assert.equal((await node.client.usage(ANN)).limits[0]!.used, 0);
 
     const path = "counts/1";
-    const setAside = await node.stop(".damaged");
+    const setAside = await node.stopAndDump({ fileSuffix: ".damaged" });
     assert.equal(setAside[path], files[path]);
   });
 }
@@ -158,7 +144,7 @@ for (const kind of ["limiter", "serverless limiter"]) {
     assert.match(
       (await client.get("tidegate:{ping}:mark"))!,
       /^1 \d+ v3$/,
-      "the other node finds it",
+      "this node has left its format for the newer node to find",
     );
   });
 }
@@ -206,13 +192,19 @@ test("a count of a newer algorithm in Redis starts anew, with one warning", {
 
 // Gossip and peers
 
-/** The third byte is the version. */
-const newerMessage = (text: string) => Buffer.from(text, "base64").fill(255, 2, 3);
+const VERSION_OFFSET = 2;
+
+function newerMessage(base64: string): Buffer {
+  const message = Buffer.from(base64, "base64");
+  message[VERSION_OFFSET] = 255;
+  return message;
+}
 
 test("gossip in a newer format is rejected, with one warning", async (context) => {
   const codes: string[] = [];
-  const peer = openPeer(context, "b", undefined, {
-    onWarning: ({ code }) => void codes.push(code),
+  const peer = openPeer(context, {
+    address: "b",
+    telemetry: { onWarning: ({ code }) => void codes.push(code) },
   });
 
   for (const message of readSample("gossip-messages")) await peer.receive(newerMessage(message));
@@ -249,8 +241,8 @@ test("a peer rejects a request of a newer kind", async () => {
 // Changes, history and reports
 
 /** Edits the head and the pages of the changes, and gives the head the checksum of the new pages. */
-function editChanges(edit: Edit): DataFiles {
-  const files = editFiles(readSample("data-files"), /changes/, edit);
+function editChanges(edit: Edit): DatabaseRows {
+  const files = editRows(readSample("data-files"), /changes/, edit);
   const head = JSON.parse(files["meta/changes"]!);
   let checksum = 0;
   for (let id = head.first; id <= head.last; id += 1) {
@@ -265,6 +257,7 @@ test("a service does not start on a file of changes in a newer format", (context
 });
 
 test("an override with a newer option is reported, and not applied in part", async (context) => {
+  // Change #4 of the sample blocks "eve" until 2099.
   const files = editChanges((text) => text.replace('"until":"2099', '"from":"2098","until":"2099'));
 
   const node = await startWith(context, files);
@@ -276,6 +269,7 @@ test("an override with a newer option is reported, and not applied in part", asy
 test("a change of a newer kind is reported, kept and passed on", {
   skip: withoutRedis,
 }, async (context) => {
+  // Change #3 of the sample gives "bob" a plan.
   const files = editChanges((text) => text.replace('"kind":"plan"', '"kind":"credit"'));
   const settings = withRedis((await redisWith(context)).url);
 
@@ -296,7 +290,7 @@ test("a change of a newer kind is reported, kept and passed on", {
 test("a step of history in a newer format is skipped, reported, and not replaced", async (context) => {
   const bytes = brotliCompressSync('{"format":2,"tallies":[{"policy":"added","allowed":[1,2]}]}');
   const newer = hash("sha256", bytes).slice(0, VERSION_LENGTH) + bytes.toString("base64");
-  const files = editFiles(readSample("data-files"), /^history/, () => newer);
+  const files = editRows(readSample("data-files"), /^history/, () => newer);
 
   const node = await startWith(context, files);
 
@@ -305,7 +299,7 @@ test("a step of history in a newer format is skipped, reported, and not replaced
   assert.match(gaps.join(), /skipped, because a newer version of Tidegate wrote them/);
 
   // The node may add a step that the sample lacks, but must keep each step that it found.
-  const stored = await node.stop();
+  const stored = await node.stopAndDump();
   const historyPaths = Object.keys(files).filter((path) => path.startsWith("history"));
   assert.deepEqual(new Set(historyPaths.map((path) => stored[path])), new Set([newer]));
 });
@@ -318,51 +312,10 @@ test("the status leaves out a node with a newer report, and says so", {
   const node = await startWith(context, {}, withRedis(redis.url));
 
   await eventually(async () => {
-    await redis.client.set((await listNodeOf(redis, dump)).key, '{"format":2,"state":{}}');
+    await redis.client.set(
+      (await markRecordedNodeAlive(redis, dump)).key,
+      '{"format":2,"state":{}}',
+    );
     assert.match((await node.status()).degraded.join(), /runs a newer version of Tidegate/);
   });
-});
-
-// Clients
-
-const recordedResponses = () => readSample("client-calls").map(([, response]) => response);
-
-test("the service rejects a field or a call of a newer client, and takes nothing", async (context) => {
-  const { http, client } = await startWith(context);
-  const calls = [
-    { method: "check", body: { ...ANN, discount: 1 } },
-    { method: "transfer", body: ANN },
-  ];
-
-  const { text } = await http("POST", "/v1/batch", { calls });
-
-  assert.match(text, /"status":400.*unknown field \\"discount.*"status":400.*transfer/);
-  assert.equal((await client.usage(ANN)).limits[0]!.used, 0);
-});
-
-test("the client ignores new fields of an answer", async () => {
-  const responses = recordedResponses();
-
-  await expectClientReads(
-    responses.map((text) => text.replaceAll('"result":', '"new":1,"result":')),
-  );
-});
-
-test("the client warns about policies that it cannot read", async () => {
-  const responses = recordedResponses();
-  const codes: string[] = [];
-  const client = createClient({
-    url: "http://service",
-    timeout: "1m",
-    localFallback,
-    onServiceFailure: "local",
-    fetch: async () => new Response(responses[0]!.replaceAll("sliding-window", "new")),
-    telemetry: { onWarning: ({ code }) => void codes.push(code) },
-  });
-
-  const decision = await client.check({ policy: "bucket", key: "ann", cost: 3 });
-
-  assert.equal(decision.remaining, 7, "the recorded answer: 10 less 3");
-  assert.deepEqual(codes, ["TIDEGATE_CLIENT_OUTDATED"]);
-  await client.close();
 });

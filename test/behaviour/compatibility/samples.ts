@@ -4,16 +4,12 @@ import { globSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { redisOfApplications } from "./application-formats.ts";
+import { clientCalls, grpcCalls } from "./client-formats.ts";
 import type { StoredFormat } from "./format.ts";
-import { gossipMessages, objectCalls, redisValues, rows } from "./library-formats.ts";
-import {
-  clientCalls,
-  dataFiles,
-  gossipFiles,
-  grpcCalls,
-  peerRequests,
-  redisOfServices,
-} from "./service-formats.ts";
+import { gossipMessages } from "./gossip-format.ts";
+import { objectCalls, redisValues, rows } from "./library-formats.ts";
+import { peerRequests } from "./peer-format.ts";
+import { dataFiles, gossipFiles, redisOfServices } from "./service-formats.ts";
 
 export const SAMPLES = fileURLToPath(new URL("../../fixtures/formats", import.meta.url));
 

@@ -46,7 +46,7 @@ export class Load {
   #blockedMs = 0;
   readonly #limiter: Limiter;
   readonly #node: string;
-  readonly #times: Record<string, DurationRing> = {};
+  readonly #durationsByMode: Record<string, DurationRing> = {};
   readonly #pending = new Set<Promise<void>>();
   #turn = 0;
   #cancel: (() => void) | undefined;
@@ -57,7 +57,7 @@ export class Load {
     this.#node = node;
     for (const mode of modes) {
       this.modes[mode] = emptyReport();
-      this.#times[mode] = new DurationRing();
+      this.#durationsByMode[mode] = new DurationRing();
     }
   }
 
@@ -79,10 +79,11 @@ export class Load {
   async stop(): Promise<void> {
     this.#cancel?.();
     this.#cancel = undefined;
-    // End with a check that has an id, because it pays the debt of SUM_KEY first.
-    if (this.#turn % 2 === 1) this.#sendTurn();
+    // A check with an id always goes to the store, and first pays for the units that were allowed on credit. End with
+    // such a check, so that Redis holds all units of SUM_KEY.
+    if (!this.#turnHasId()) this.#sendTurn();
     await Promise.all(this.#pending);
-    for (const [mode, times] of Object.entries(this.#times)) {
+    for (const [mode, times] of Object.entries(this.#durationsByMode)) {
       this.modes[mode]!.durationsMs = times.durationsMs();
       this.modes[mode]!.waitsMs = times.waitsMs();
     }
@@ -109,10 +110,14 @@ export class Load {
     for (const mode of Object.keys(this.modes) as OnStoreFailure[]) {
       const policy = policyName(mode);
       for (const key of [HOT_KEY, pool, cold]) this.#track({ mode, policy, key });
-      // Every second check has an id, which needs a second key in Redis.
-      const id = this.#turn % 2 === 0 ? { id: `${this.#node}-${this.#turn}` } : {};
+      const id = this.#turnHasId() ? { id: `${this.#node}-${this.#turn}` } : {};
       this.#track({ mode, policy: sumPolicyName(mode), key: SUM_KEY, ...id });
     }
+  }
+
+  /** Every second check of SUM_KEY has an id, which needs a second key in Redis. */
+  #turnHasId(): boolean {
+    return this.#turn % 2 === 0;
   }
 
   #track(check: Check): void {
@@ -139,7 +144,7 @@ export class Load {
 
     const atMs = monotonicMs();
     if (phase !== "before") {
-      this.#times[mode]!.add(atMs - askedAtMs, this.#blockedMs - blockedMs);
+      this.#durationsByMode[mode]!.add(atMs - askedAtMs, this.#blockedMs - blockedMs);
     }
     if (request.key === HOT_KEY && STORE_SOURCES.has(decision.source)) {
       if (decision.allowed) this.spent.delete(mode);
@@ -193,16 +198,22 @@ function countDecision(
     report.allowed[taken] = (report.allowed[taken] ?? 0) + 1;
   }
 
-  if (phase === "down") {
-    report.outageKeys[key] ??= { all: 0, degraded: 0 };
-    report.outageKeys[key].all += 1;
-    if (!STORE_SOURCES.has(source)) report.outageKeys[key].degraded += 1;
-  }
+  if (phase === "down") countDuringOutage(report, key, source);
 
   // HOT_KEY may be denied from the cache.
   if (phase === "after" && source === "store" && key !== HOT_KEY) {
     report.recoveredAtMs[key] ??= atMs;
   }
+}
+
+function countDuringOutage(
+  { outageKeys }: ModeReport,
+  key: string,
+  source: Decision["source"],
+): void {
+  outageKeys[key] ??= { all: 0, degraded: 0 };
+  outageKeys[key].all += 1;
+  if (!STORE_SOURCES.has(source)) outageKeys[key].degraded += 1;
 }
 
 /** The keys of an outage stay the same until it ends. */

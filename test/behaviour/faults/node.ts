@@ -1,8 +1,7 @@
 // One node of the fault suite: a process with its own limiter and connection, under load. Its parent sends it the
 // orders of orders.ts over IPC, and execute() answers them. The process serves many faults, each with a new limiter,
-// and ends with its parent. To simulate faults of the machine, it replaces Date.now() and dns.lookup().
+// and ends with its parent.
 
-import dns from "node:dns";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Redis } from "ioredis";
@@ -13,6 +12,7 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { Load } from "./load.ts";
+import { takeOverMachine } from "./machine.ts";
 import {
   type Answer,
   type Ask,
@@ -52,6 +52,7 @@ interface Trial {
 }
 
 let trial: Trial | undefined;
+const machine = takeOverMachine();
 
 function policiesOf({ coordination, modes, timeoutMs }: Setup): Record<string, PolicyOptions> {
   return Object.fromEntries(
@@ -85,7 +86,7 @@ function openStore(connection: Connection) {
   return { store: redisStore({ client }), disconnect: () => client.destroy() };
 }
 
-function createNode(setup: Setup, telemetry: InternalTelemetry) {
+function openLimiter(setup: Setup, telemetry: InternalTelemetry) {
   const { store, disconnect } = openStore(setup.connection);
   const limiter = createLimiter({
     store,
@@ -99,8 +100,8 @@ function createNode(setup: Setup, telemetry: InternalTelemetry) {
 
 function beginTrial(setup: Setup): void {
   // The last fault may have left the clock or the DNS changed.
-  clockOffsetMs = 0;
-  namesResolve = true;
+  machine.clockOffsetMs = 0;
+  machine.namesResolve = true;
 
   const circuits: CircuitEvent[] = [];
   const calls: Record<string, number> = {};
@@ -112,20 +113,20 @@ function beginTrial(setup: Setup): void {
       if (trial?.load.phase === "down") calls[operation] = (calls[operation] ?? 0) + 1;
     },
     answeredLate({ policy }) {
-      const [kind, mode = ""] = policy.split("-");
       // Only the key that never runs out is compared with the charges in Redis.
-      if (kind === "sum") trial!.load.modes[mode]!.late += 1;
+      const mode = setup.modes.find((candidate) => sumPolicyName(candidate) === policy);
+      if (mode !== undefined) trial!.load.modes[mode]!.late += 1;
     },
   };
 
-  const { limiter, disconnect } = createNode(setup, telemetry);
+  const { limiter, disconnect } = openLimiter(setup, telemetry);
   const load = new Load(limiter, setup.modes, String(process.pid));
   trial = { setup, limiter, load, disconnect, circuits, calls, newcomers: [], unsettled: 0 };
 }
 
 /** Creates another limiter during the fault, records the sources of its first decisions, and closes it. */
 async function tryNewcomer({ setup, newcomers }: Trial): Promise<void> {
-  const { limiter, disconnect } = createNode(setup, {});
+  const { limiter, disconnect } = openLimiter(setup, {});
   const answers = await Promise.allSettled(
     setup.modes.map((mode) => limiter.check({ policy: policyName(mode), key: "newcomer" })),
   );
@@ -181,22 +182,6 @@ function countRecoveredKeys({ load }: Trial): number {
   return all.reduce((sum, { recoveredAtMs }) => sum + Object.keys(recoveredAtMs).length, 0);
 }
 
-// The order "step" moves the wall clock of this process.
-let clockOffsetMs = 0;
-const wallClock = Date.now;
-Date.now = () => wallClock() + clockOffsetMs;
-
-let namesResolve = true;
-const { lookup } = dns;
-// New connections use the current lookup of node:dns, so a DNS failure can be simulated here.
-dns.lookup = ((host: string, options: object, callback: (...args: unknown[]) => void) => {
-  if (!host.endsWith(".test")) return lookup(host, options as dns.LookupOptions, callback);
-  const error = Object.assign(new Error(`getaddrinfo EAI_AGAIN ${host}`), { code: "EAI_AGAIN" });
-  const wantsList = (options as dns.LookupOptions).all === true;
-  const found = wantsList ? [[{ address: "127.0.0.1", family: 4 }]] : ["127.0.0.1", 4];
-  process.nextTick(() => (namesResolve ? callback(null, ...found) : callback(error)));
-}) as typeof dns.lookup;
-
 // The process runs without --expose-gc. Set afterwards, the flag gives gc() only to new contexts.
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
@@ -214,10 +199,10 @@ async function execute(order: Order): Promise<unknown> {
     case "block":
       return trial!.load.block(order.ms);
     case "step":
-      clockOffsetMs += order.ms;
+      machine.clockOffsetMs += order.ms;
       return;
     case "resolve":
-      namesResolve = order.works;
+      machine.namesResolve = order.works;
       return;
     case "unready":
       return listUnreadyModes(trial!);

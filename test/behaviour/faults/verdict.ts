@@ -34,6 +34,10 @@ const EARLY_MS = 2;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 250;
 
+const FROM_STORE_OR_CREDIT = ["store", "credit"];
+/** The sources of decisions while the store answers. */
+const HEALTHY_SOURCES = [...FROM_STORE_OR_CREDIT, "cache"];
+
 /** Returns the errors in the decisions under one failure policy. */
 export function wrongAnswers(run: Run, mode: OnStoreFailure): string[] {
   const reports = run.reports.map(({ modes }) => modes[mode]!);
@@ -41,7 +45,7 @@ export function wrongAnswers(run: Run, mode: OnStoreFailure): string[] {
     ...reports.flatMap(wrongSettling),
     ...wrongSources(run, sumOfTallies(reports), mode),
     ...wrongWhileDown(run, sumOfTallies(reports), mode),
-    ...wrongCredit(run, reports),
+    ...wrongCredit(run, mode),
     ...wronglyAllowed(run, mode, reports),
     ...wrongCharges(run, reports),
     ...wrongRecovery(reports),
@@ -77,8 +81,7 @@ function wrongSettling({ asked, answered, rejected }: ModeReport): string[] {
 function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): string[] {
   const credit = options.coordination === "hybrid" ? ["credit"] : [];
   const expectedSources = new Set(["store", "cache", DEGRADED_SOURCE[mode], ...credit]);
-  return Object.entries(tally).flatMap(([name, { allowed, denied }]) => {
-    const source = name.split(" ")[1]!;
+  return rowsOfTally(tally).flatMap(({ source, allowed, denied }) => {
     const wrong = [];
     if (!expectedSources.has(source))
       wrong.push(`${allowed + denied} answers from ${source} under ${mode}`);
@@ -105,12 +108,12 @@ function wrongWhileDown({ fault }: Run, tally: Tally, mode: OnStoreFailure): str
 }
 
 /** Credit must end soon after the store went down. */
-function wrongCredit({ fault, reports: nodes, downAtMs }: Run, reports: readonly ModeReport[]) {
+function wrongCredit({ fault, reports, downAtMs }: Run, mode: OnStoreFailure): string[] {
   if (fault.leaves !== "down" || fault.fromTheStart || fault.isOnlySlow) return [];
-  return reports.flatMap(({ lastCreditAtMs }, index) => {
-    const afterMs = lastCreditAtMs - downAtMs;
+  return reports.flatMap(({ modes, stallMs }) => {
+    const afterMs = modes[mode]!.lastCreditAtMs - downAtMs;
     // A blocked node records the time late.
-    const max = CREDIT_MS + nodes[index]!.stallMs + EARLY_MS;
+    const max = CREDIT_MS + stallMs + EARLY_MS;
     return afterMs > max ? [`credit given ${afterMs.toFixed(0)} ms after the store went`] : [];
   });
 }
@@ -151,12 +154,11 @@ function sumAllowedUnits(reports: readonly ModeReport[]) {
   const byFallback = new Map<string, number>();
   let hotAfterSpent = 0;
 
-  for (const [name, units] of reports.flatMap(({ allowed }) => Object.entries(allowed))) {
-    const [key, phase, source] = name.split(" ") as [string, string, string];
+  for (const { key, phase, source, units } of rowsOfAllowed(reports)) {
     if (key === SUM_KEY) continue;
 
     const addTo = (sums: Map<string, number>) => sums.set(key, (sums.get(key) ?? 0) + units);
-    const isStored = source === "store" || source === "credit";
+    const isStored = FROM_STORE_OR_CREDIT.includes(source);
     if (source === "store") addTo(byStore);
     if (source === "fallback") addTo(byFallback);
     if (isStored) addTo(withCredit);
@@ -169,23 +171,25 @@ function sumAllowedUnits(reports: readonly ModeReport[]) {
 function wrongCharges({ fault }: Run, reports: readonly ModeReport[]): string[] {
   const charged = chargedOf(reports);
   const asked = reports.reduce((sum, report) => sum + askedForSum(report), 0);
-  const inTime = inTimeOf(reports);
-  const late = reports.reduce((sum, report) => sum + report.late, 0);
   if (charged > asked) return [`${charged} units charged for ${asked} asked for`];
 
-  // A payment without an answer is not sent again, so some credit may stay unpaid if the store ever failed to answer.
-  const storeAlwaysAnswered = Object.keys(sumOfTallies(reports)).every((name) =>
-    / (store|cache|credit)$/.test(name),
-  );
-  const onCredit = inTimeOf(reports, / credit$/);
-  const unpaid =
-    fault.leaves === "all" && storeAlwaysAnswered
-      ? 0
-      : Math.min(onCredit, DEFAULT_OVERSHOOT * charged);
-  if ((fault.losses ?? 0) === 0 && charged + unpaid < inTime + late) {
-    return [`${charged} units charged, and ${inTime + late} allowed`];
-  }
-  return [];
+  const hasLostCounters = (fault.losses ?? 0) > 0;
+  if (hasLostCounters) return [];
+
+  const answeredLate = reports.reduce((sum, report) => sum + report.late, 0);
+  const allowed = inTimeOf(reports) + answeredLate;
+  const missing = allowed - charged;
+  return missing > maxUnpaidCredit(fault, reports)
+    ? [`${charged} units charged, and ${allowed} allowed`]
+    : [];
+}
+
+/** A payment without an answer is not sent again, so some credit may stay unpaid if the store ever failed to answer. */
+function maxUnpaidCredit(fault: Run["fault"], reports: readonly ModeReport[]): number {
+  const decisions = rowsOfTally(sumOfTallies(reports));
+  const storeAlwaysAnswered = decisions.every(({ source }) => HEALTHY_SOURCES.includes(source));
+  if (fault.leaves === "all" && storeAlwaysAnswered) return 0;
+  return Math.min(inTimeOf(reports, ["credit"]), DEFAULT_OVERSHOOT * chargedOf(reports));
 }
 
 /** Returns the units of SUM_KEY that are charged in the store. */
@@ -194,11 +198,10 @@ export function chargedOf(reports: readonly ModeReport[]): number {
 }
 
 /** Returns the units of SUM_KEY that were allowed in time, by the store or on credit. */
-export function inTimeOf(reports: readonly ModeReport[], sources = / (store|credit)$/): number {
-  return reports
-    .flatMap(({ allowed }) => Object.entries(allowed))
-    .filter(([name]) => name.startsWith(`${SUM_KEY} `) && sources.test(name))
-    .reduce((sum, [, units]) => sum + units, 0);
+export function inTimeOf(reports: readonly ModeReport[], sources = FROM_STORE_OR_CREDIT): number {
+  return rowsOfAllowed(reports)
+    .filter(({ key, source }) => key === SUM_KEY && sources.includes(source))
+    .reduce((sum, { units }) => sum + units, 0);
 }
 
 /** Every fourth check is for SUM_KEY. */
@@ -269,6 +272,24 @@ function wrongShards({ isDown }: Run, mode: OnStoreFailure, reports: readonly Mo
   return healthy.degraded > healthy.all / 2
     ? [`${healthy.degraded} of ${healthy.all} answers degraded on nodes that were there`]
     : [];
+}
+
+/** A tally is keyed by "PHASE SOURCE". */
+function rowsOfTally(tally: Tally) {
+  return Object.entries(tally).map(([name, counts]) => ({
+    source: name.split(" ")[1]!,
+    ...counts,
+  }));
+}
+
+/** The allowed units of a report are keyed by "KEY PHASE SOURCE". */
+function rowsOfAllowed(reports: readonly ModeReport[]) {
+  return reports
+    .flatMap(({ allowed }) => Object.entries(allowed))
+    .map(([name, units]) => {
+      const [key, phase, source] = name.split(" ") as [string, string, string];
+      return { key, phase, source, units };
+    });
 }
 
 /** Adds up the decisions of all nodes. */

@@ -63,27 +63,38 @@ describe("any client", { skip: withoutRedis }, () => {
     return { limiter, warnings, request, check: () => limiter.check(request) };
   }
 
-  test("a bug of the store reaches the caller, but a TypeError of the client is an outage", async (t) => {
+  test("a bug of the store reaches the caller, and is not reported as an outage", async (t) => {
     const { limiter, check, warnings } = open(t, { send });
     const bug = new TypeError("a function is missing");
 
     // A bug is planted in the code that encodes a call, and then in the code that reads its reply.
-    // The store also needs write() to connect.
     for (const method of ["write", "resolve"] as const) {
-      const spy = vi
-        .spyOn(ScriptBatch.prototype, method)
-        .mockImplementation(() => assert.fail(bug));
+      const spy = vi.spyOn(ScriptBatch.prototype, method).mockImplementation(() => {
+        throw bug;
+      });
       await assert.rejects(check(), bug);
       spy.mockRestore();
     }
     assert.equal((await check()).source, "store");
     await limiter.close();
     assert.doesNotMatch(warnings.join(), /missing/);
+  });
 
-    // The store takes an object with evalSha() for a client of node-redis.
-    const client = { evalSha: assert.fail, sendCommand: () => Promise.reject(bug), isReady: true };
+  test("a TypeError of the client is an outage", async (t) => {
+    const client = {
+      evalSha: () => assert.fail("this method only marks a client of node-redis"),
+      sendCommand: () => Promise.reject(new TypeError("a function is missing")),
+      isReady: true,
+    };
     assert.equal((await open(t, { client }).check()).source, "fail-closed");
   });
+
+  /** Sends a command like a client that rewords its errors, and returns them as replies. */
+  const sendAndReword = (
+    command: string,
+    args: Parameters<RedisSend>[1],
+    reword: (message: string) => string,
+  ) => send(command, args).catch(({ message }) => new Error(reword(message)));
 
   const withBigInts = (reply: unknown): unknown => {
     if (Array.isArray(reply)) return reply.map(withBigInts);
@@ -106,9 +117,7 @@ describe("any client", { skip: withoutRedis }, () => {
     test(`a lost script is sent again if send renames the error to "${renamed}"`, async (t) => {
       const { check } = open(t, {
         send: (command, args) =>
-          send(command, args).catch(
-            ({ message }) => new Error(message.replace("NOSCRIPT", renamed)),
-          ),
+          sendAndReword(command, args, (message) => message.replace("NOSCRIPT", renamed)),
       });
 
       await check();
@@ -235,9 +244,7 @@ describe("any client", { skip: withoutRedis }, () => {
       const hide = (arg: string) => arg.replaceAll(`${library}.`, `no_${library}.`);
       const { limiter, request } = open(t, {
         send: (command, args) =>
-          send(command, args.map(hide)).catch(
-            ({ message }) => new Error(message.replace("no_", "")),
-          ),
+          sendAndReword(command, args.map(hide), (message) => message.replace("no_", "")),
       });
       await assert.rejects(limiter.reset(request), /lacks the library struct or cjson; use Redis/);
     });

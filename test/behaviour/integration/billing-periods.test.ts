@@ -12,6 +12,9 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const DAY_US = 1_000 * DAY_MS;
 
+/** Returns the time between two midnights of 2026, written as "MM-DD". */
+const between = (from: string, to: string) => Date.parse(`2026-${to}`) - Date.parse(`2026-${from}`);
+
 const quota = (options: Partial<CalendarWindowOptions>) =>
   policyOf([calendarWindow({ name: "quota", limit: 1_000, per: "month", ...options })]);
 const billedOn5th = quota({ startsOn: 5 });
@@ -42,11 +45,11 @@ function waitForRoomMs(charges: readonly Charge[], nowMs: number, maxUsed: numbe
 inEveryStore("billing periods", ({ check, peek, pass, run }) => {
   // An estimate of 90 is settled to 1, beside 300 units of the new period. That one unit counts until 5 March.
   for (const { settledDay, left } of [
-    { settledDay: 4, left: 699 },
-    { settledDay: 5, left: 700 },
+    { settledDay: 4, left: 1_000 - 300 - 1 },
+    { settledDay: 5, left: 1_000 - 300 },
   ]) {
     test(`an estimate of 4 March is settled on the ${settledDay}th, after the billing day has moved`, async () => {
-      await pass(3 * DAY_MS);
+      await pass(between("03-01", "03-04"));
       const record = { id: "r", ttlUs: 2 * DAY_US, holds: true };
       await run({
         kind: "take",
@@ -78,10 +81,10 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
 
   test("a time of day that a clock change skips or repeats begins one period", async () => {
     const policy = quota({ per: "day", startsAt: "02:30", timeZone: "Europe/Berlin" });
-    await pass(28 * DAY_MS);
+    await pass(between("03-01", "03-29"));
     assert.equal((await check(policy)).resetAfterMs, HOUR_MS, "29 March has no 02:30");
 
-    await pass(210 * DAY_MS);
+    await pass(between("03-29", "10-25"));
     assert.equal((await check(policy)).resetAfterMs, HOUR_MS / 2, "25 October has it twice");
 
     await pass(HOUR_MS / 2);
@@ -90,11 +93,11 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
 
   for (const day of [12, 20, 25]) {
     test(`used units end with their own period, if the billing day moves on ${day} March`, async () => {
-      await pass(9 * DAY_MS);
+      await pass(between("03-01", "03-10"));
       await check(billedOn5th, 1_000);
-      await pass((day - 10) * DAY_MS);
+      await pass(between("03-10", `03-${day}`));
 
-      const until5AprilMs = (31 - day + 5) * DAY_MS;
+      const until5AprilMs = between(`03-${day}`, "04-05");
       assert.equal((await peek(billedOn20th)).retryAfterMs, until5AprilMs);
       assert.equal((await check(billedOn20th)).retryAfterMs, until5AprilMs);
 
@@ -104,24 +107,24 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
       await pass(1);
       assert.partialDeepStrictEqual(await check(billedOn20th), {
         remaining: 999,
-        resetAfterMs: 15 * DAY_MS,
+        resetAfterMs: between("04-05", "04-20"),
       });
     });
   }
 
-  test("a move and its undo hand out nothing, also after a time without the limit", async () => {
-    await pass(9 * DAY_MS);
+  test("used units count after the billing day moves and returns, also after a time without the limit", async () => {
+    await pass(between("03-01", "03-10"));
     await check(billedOn5th, 400);
     await check(policyOf([tokenBucket({ name: "other", capacity: 5, refill: "5/s" })]));
     await check(billedOn20th, 300);
 
-    assert.equal((await peek(billedOn5th)).remaining, 300);
+    assert.equal((await peek(billedOn5th)).remaining, 1_000 - 400 - 300);
 
-    // On 25 March, the 300 units have ended. The 400 count until 5 April, in 11 days.
-    await pass(15 * DAY_MS);
+    // The 300 units end on 20 March, and the 400 on 5 April.
+    await pass(between("03-10", "03-25"));
     assert.partialDeepStrictEqual(await check(billedOn5th), {
-      remaining: 599,
-      resetAfterMs: 11 * DAY_MS,
+      remaining: 1_000 - 400 - 1,
+      resetAfterMs: between("03-25", "04-05"),
     });
   });
 
@@ -133,30 +136,28 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
 });
 
 inEveryStore("a new billing day", ({ check, pass, run }) => {
-  test("one payment buys one allowance", async () => {
+  test("an upgrade with a new billing day allows its limit once, and old units end with their period", async () => {
     const paid = quota({ limit: 2_000, startsOn: 20, keepPrevious: true });
     const read = async () =>
       (await run({ kind: "usage", part: partOf(paid, 0) })).usage!.limits[0]!;
 
     // On 10 March, one unit is used in the period that ends on 1 April. On 20 March, the key pays.
-    await pass(9 * DAY_MS);
+    await pass(between("03-01", "03-10"));
     await check(quota({}));
-    await pass(10 * DAY_MS);
+    await pass(between("03-10", "03-20"));
 
     assert.equal((await read()).periodEnd, "2026-04-20T00:00:00.000Z");
-    // The old unit leaves room for 1,999. It ends in 12 days, and the new ones in 31.
+    // The old unit leaves room for 1,999. It ends on 1 April, and the new ones on 20 April.
     assert.equal((await check(paid, 1_999)).remaining, 0);
-    assert.equal((await check(paid, 1)).retryAfterMs, 12 * DAY_MS);
-    assert.equal((await check(paid, 2)).retryAfterMs, 31 * DAY_MS);
+    assert.equal((await check(paid, 1)).retryAfterMs, between("03-20", "04-01"));
+    assert.equal((await check(paid, 2)).retryAfterMs, between("03-20", "04-20"));
 
-    // 1 April
-    await pass(12 * DAY_MS);
+    await pass(between("03-20", "04-01"));
     assert.equal((await read()).previous, 1);
     assert.equal((await check(paid)).allowed, true);
-    assert.equal((await check(paid)).retryAfterMs, 19 * DAY_MS);
+    assert.equal((await check(paid)).retryAfterMs, between("04-01", "04-20"));
 
-    // 20 April
-    await pass(19 * DAY_MS);
+    await pass(between("04-01", "04-20"));
     const { used, previous } = await read();
     assert.deepEqual({ used, previous }, { used: 0, previous: 2_000 });
   });
@@ -165,7 +166,7 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
     await check(billedOn5th, 600);
     await check(billedOn20th, 400);
     // The 600 units would end on 5 March, but now last until 20 March.
-    assert.equal((await check(quota({ startsOn: 25 }))).retryAfterMs, 19 * DAY_MS);
+    assert.equal((await check(quota({ startsOn: 25 }))).retryAfterMs, between("03-01", "03-20"));
   });
 
   for (const name of ["quota", undefined])

@@ -1,112 +1,32 @@
 // What happens to a key's count if its limits change, in every store. New numbers keep the count, while another
 // algorithm or window has a count of its own. Limits change with a deployment, or when a request chooses a plan or
-// brings its own. Each test has one key in an empty store, and the first argument of a call is the time of a manual
-// clock.
+// brings its own. Each test has one key in an empty store, and calls it as check(time, policy, cost). Limits are
+// written as fixed(units, window).
 
 import assert from "node:assert/strict";
-import {
-  calendarWindow,
-  fixedWindow,
-  type Limit,
-  slidingLog,
-  slidingWindow,
-  tokenBucket,
-} from "tidegate";
-import { fc } from "tidegate-test-support/fast-check";
-import type { ComparedStore } from "tidegate-test-support/hold-equal";
+import { calendarWindow } from "tidegate";
 import { test } from "vitest";
-import { createLimitSet } from "../../../packages/tidegate/src/policy/limit-set.ts";
-import { readLimits } from "../../../packages/tidegate/src/policy/named-limits.ts";
-import { createChooser, createPlans } from "../../../packages/tidegate/src/policy/plans.ts";
-import type { Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { readBase } from "../../../packages/tidegate/src/policy/policy-settings.ts";
+import { changingLimitsContract } from "./changing-limits-contract.ts";
 import {
-  createServerClock,
-  type ManualClock,
-} from "../../../packages/tidegate/test/support/manual-clock.ts";
-
-const MIDNIGHT_US = Date.UTC(2026, 2, 1) * 1_000;
-const MINUTE = 60_000;
-const HOUR = 60 * MINUTE;
-const DAY = 24 * HOUR;
-
-const sliding = (limit: number, ms: number) => slidingWindow({ limit, window: `${ms}ms` });
-const fixed = (limit: number, ms: number) => fixedWindow({ limit, window: `${ms}ms` });
-const fromFirst = (limit: number, ms: number) =>
-  fixedWindow({ limit, window: `${ms}ms`, start: "first-request" });
-const log = (limit: number, ms: number) => slidingLog({ limit, window: `${ms}ms` });
-const bucket = (capacity: number, ms: number) =>
-  tokenBucket({ capacity, refill: `${capacity}/${ms}ms` });
-const WINDOWS = [sliding, fixed, fromFirst, log];
-const ALGORITHMS = [...WINDOWS, bucket];
-
-/** Returns a function that gives the policy for a request's plan or limits. Small sliding windows become logs. */
-function chooserOf(limits: Limit[], plans: Record<string, Limit[]> = {}) {
-  const base = { ...readBase("api", { limits }), isExact: true };
-  const read = readLimits("api", "limits", limits);
-  const standard = createLimitSet({ base, plan: undefined, choice: "" }, read);
-  const choose = createChooser(standard, createPlans(standard, plans));
-  return (choice: Parameters<typeof choose>[0]) => choose(choice).policies[0]!;
-}
-
-const policyOf = (...limits: Limit[]) => chooserOf(limits)({});
-
-type OpenStore = (clock: ManualClock) => ComparedStore;
-
-/** Opens a key of an empty store. Times are milliseconds since midnight. */
-async function openKey(openStore: OpenStore) {
-  const clock = createServerClock(MIDNIGHT_US);
-  const place = openStore(clock);
-  await place.clear();
-  const store = place.open();
-
-  async function setTime(ms: number) {
-    clock.setUs(MIDNIGHT_US + 1_000 * ms);
-    await place.setClock?.();
-  }
-
-  async function check(ms: number, policy: Policy, cost = 1) {
-    await setTime(ms);
-    return store.check({ policy, key: "k", cost });
-  }
-
-  async function peek(ms: number, policy: Policy, cost: number) {
-    await setTime(ms);
-    return store.peek({ policy, key: "k", cost });
-  }
-
-  /** Uses the policies in turn, and returns the number of allowed requests. */
-  async function countAllowed(policies: Policy[], { count = 0, from = 0, every = 0 }) {
-    let allowed = 0;
-    for (let sent = 0; sent < count; sent += 1) {
-      const decision = await check(from + sent * every, policies[sent % policies.length]!);
-      if (decision.allowed) allowed += 1;
-    }
-    return allowed;
-  }
-
-  async function reserve(ms: number, policy: Policy, cost: number) {
-    await setTime(ms);
-    const record = { id: "r", ttlUs: 1_000 * MINUTE, holds: true };
-    await store.run({
-      kind: "take",
-      parts: [{ policy, key: "k", cost }],
-      record,
-      receiptUs: record.ttlUs,
-    });
-  }
-
-  const settle = (policy: Policy, used: number) =>
-    store.run({ kind: "settle", id: "r", parts: [{ policy, key: "k", cost: 0, used }] });
-
-  return { check, peek, countAllowed, reserve, settle };
-}
+  ALGORITHMS,
+  bucket,
+  chooserOf,
+  DAY,
+  fixed,
+  HOUR,
+  MINUTE,
+  type OpenStore,
+  openKey,
+  policyOf,
+  sliding,
+  WINDOWS,
+} from "./key-under-limits.ts";
 
 export function changedLimitsContract(numRuns: number, openStore: OpenStore): void {
   matchingContract(openStore);
   lockoutContract(openStore);
   settlementContract(openStore);
-  historiesContract(numRuns, openStore);
+  changingLimitsContract(numRuns, openStore);
 }
 
 /** Which count of the old limits does each new limit continue? */
@@ -122,8 +42,8 @@ function matchingContract(openStore: OpenStore): void {
           await countAllowed([choose({ limits: [limit] })], { count: 26, from: 12 * HOUR }),
         );
 
-      // The raised daily rule continues the count of the first: 25 - 10.
-      assert.deepEqual(allowed, [10, 5, 15]);
+      // The raised daily rule continues the count of the first.
+      assert.deepEqual(allowed, [10, 5, 25 - 10]);
     });
   }
 
@@ -190,7 +110,7 @@ function matchingContract(openStore: OpenStore): void {
     );
   });
 
-  test("with another period, a single bucket keeps its level, and a window its count for an undo", async () => {
+  test("under another period a bucket keeps its level, while a window counts apart until an undo", async () => {
     for (const kind of ALGORITHMS) {
       for (const period of [MINUTE, DAY]) {
         const { check } = await openKey(openStore);
@@ -255,7 +175,7 @@ function lockoutContract(openStore: OpenStore): void {
     assert.equal((await check(10_000, policyOf(small, fixed(50, DAY)), 10)).allowed, true);
   });
 
-  test("she used up 1,000 a month six days ago, buys 1,000 a day, and is served at once", async () => {
+  test("a key that used up 1,000 a month is served at once under 1,000 a day, six days later", async () => {
     const calendar = (limit: number, ms: number) =>
       calendarWindow({ limit, per: ms > DAY ? "month" : "day" });
     for (const kind of [...ALGORITHMS, calendar]) {
@@ -263,7 +183,7 @@ function lockoutContract(openStore: OpenStore): void {
       await check(9 * HOUR, policyOf(kind(1_000, 30 * DAY)), 1_000);
       const { remaining } = await check(6 * DAY + 9 * HOUR, policyOf(kind(1_000, DAY)));
       // The bucket has refilled a fifth in six days. A window of another length starts empty.
-      assert.equal(remaining, kind === bucket ? 199 : 999, kind.name);
+      assert.equal(remaining, (kind === bucket ? 1_000 / 5 : 1_000) - 1, kind.name);
     }
   });
 
@@ -279,14 +199,14 @@ function lockoutContract(openStore: OpenStore): void {
     }
   });
 
-  test("a key under plans of 10 and of 100 a minute gets its 4 a minute", async () => {
+  test("a key that alternates between plans of 10 and 100 a minute is never denied at 4 a minute", async () => {
     const { countAllowed } = await openKey(openStore);
     const choose = chooserOf([sliding(10, MINUTE)], { pro: [sliding(100, MINUTE)] });
     const policies = [choose({}), choose({ plan: "pro" })];
     assert.equal(await countAllowed(policies, { count: 240, every: 15_000 }), 240);
   });
 
-  test("in a rolling deployment from 10/s to 30/s, a key gets its 6/s", async () => {
+  test("in a rolling deployment from 10/s to 30/s, a key is never denied at 6/s", async () => {
     const { countAllowed } = await openKey(openStore);
     const policies = [10, 30].map((limit) => policyOf(sliding(limit, 1_000)));
     assert.equal(await countAllowed(policies, { count: 80, every: 167 }), 80);
@@ -352,97 +272,5 @@ function settlementContract(openStore: OpenStore): void {
     await settle(hourly, 5);
 
     assert.equal((await check(0, hourly)).remaining, 100 - 80 - 1);
-  });
-}
-
-const sizeArbitrary = fc.constantFrom(3, 10, 20, 21, 30);
-const ruleArbitrary = fc.record({
-  kind: fc.constantFrom(...ALGORITHMS),
-  units: sizeArbitrary,
-  ms: fc.constantFrom(1_000, 1_000, 3_000, 10_000),
-});
-/** Definitions that differ only in their numbers. */
-const alternatives = fc
-  .constantFrom<typeof ALGORITHMS>([sliding], [sliding, log], [fixed], [fromFirst], [bucket])
-  .chain((kinds) =>
-    fc.array(
-      fc.record({ kind: fc.constantFrom(...kinds), units: sizeArbitrary, ms: fc.constant(1_000) }),
-      {
-        minLength: 2,
-        maxLength: 3,
-      },
-    ),
-  );
-/** Definitions that take turns, and how often the turn may pass. */
-const changes = fc.oneof(
-  fc.tuple(ruleArbitrary, ruleArbitrary).map((all) => ({ all, maxChanges: 1 })),
-  fc
-    .oneof(
-      fc.tuple(ruleArbitrary, ruleArbitrary),
-      fc.tuple(ruleArbitrary, ruleArbitrary, ruleArbitrary),
-      alternatives,
-    )
-    .map((all) => ({ all, maxChanges: Number.POSITIVE_INFINITY })),
-);
-const stepsArbitrary = fc.array(
-  fc.record({
-    gapMs: fc.oneof(fc.nat(300), fc.nat(3_000)),
-    cost: fc.integer({ min: 1, max: 3 }),
-    isChange: fc.boolean(),
-  }),
-  { minLength: 30, maxLength: 60 },
-);
-
-/** Limits that change again and again neither deny a modest caller nor hand out extra units. */
-function historiesContract(numRuns: number, openStore: OpenStore): void {
-  test("a caller who keeps every limit that was ever in force is not denied", async () => {
-    const property = fc.property(changes, stepsArbitrary, async ({ all, maxChanges }, history) => {
-      // The level of a bucket with a long period can fill one with a short period.
-      const bucketPeriods = new Set(all.filter(({ kind }) => kind === bucket).map(({ ms }) => ms));
-      fc.pre(bucketPeriods.size <= 1);
-
-      const { check } = await openKey(openStore);
-      const policies = all.map(({ kind, units, ms }) => policyOf(kind(units, ms)));
-      // The estimate of a sliding window can count a unit for one more window.
-      const estimates = all.filter(({ kind, units }) => kind === sliding && units > 20);
-      const lateMs = Math.max(0, ...estimates.map(({ ms }) => ms));
-
-      // The time of each allowed unit. The caller skips a request that would exceed any of the definitions.
-      const taken: number[] = [];
-      let now = 0;
-      let turn = 0;
-      for (const { gapMs, cost, isChange } of history) {
-        now += gapMs;
-        if (isChange && turn < maxChanges && taken.length > 5) turn += 1;
-        const usedIn = (ms: number) => taken.filter((time) => time > now - ms - lateMs).length;
-        if (all.some(({ units, ms }) => usedIn(ms) + cost > units)) continue;
-        assert.ok((await check(now, policies[turn % all.length]!, cost)).allowed, `at ${now} ms`);
-        taken.push(...Array(cost).fill(now));
-      }
-    });
-
-    await fc.assert(property, { numRuns });
-  });
-
-  test("a key that alternates between two algorithms gets each limit once", async () => {
-    for (const kind of [sliding, fixed]) {
-      const { countAllowed } = await openKey(openStore);
-      const policies = [policyOf(bucket(30, 1_000)), policyOf(kind(25, 1_000))];
-      assert.equal(await countAllowed(policies, { count: 100 }), 30 + 25, kind.name);
-    }
-  });
-
-  test("numbers in turn allow no more than the largest", async () => {
-    const property = fc.property(alternatives, fc.nat(999), async (all, from) => {
-      const policies = all.map(({ kind, units }) => policyOf(kind(units, 1_000)));
-      const { countAllowed } = await openKey(openStore);
-      const larger = Math.max(...all.map(({ units }) => units));
-
-      assert.ok((await countAllowed(policies, { count: 3 * larger, from })) <= larger);
-      // 120 requests at 16 ms last almost two windows.
-      assert.ok((await countAllowed(policies, { count: 120, from, every: 16 })) <= 2 * larger);
-    });
-
-    await fc.assert(property, { numRuns: Math.ceil(numRuns / 5) });
   });
 }

@@ -1,7 +1,7 @@
-// A peek changes nothing, and a count stays until it expires by itself, whichever limits are in force meanwhile
-// (promise 8). The tests use one key under changing policies, in memory and on Redis, on a manual clock. A limit is
+// A peek changes nothing, and a count stays until it expires by itself, whichever limits are in force meanwhile.
+// The tests use one key under changing policies, in memory and on Redis, on a manual clock. A limit is
 // "absent" while the policy in force lacks it. A "choice" is the plan or the limits that a request chose, which the
-// store remembers.
+// store remembers. test/README.md lists the numbered traps.
 
 import assert from "node:assert/strict";
 import { calendarWindow, concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
@@ -13,13 +13,12 @@ import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 
 const DAY_MS = 86_400_000;
 const fast = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
-/** As `CL.THROTTLE bob 2 1 86400`. */
 const throttle = policyOf([tokenBucket({ capacity: 3, refill: "1/d" })]);
 const burst = tokenBucket({ name: "burst", capacity: 300, refill: "10/s" });
 const daily = calendarWindow({ name: "daily", limit: 1_000, per: "day" });
 
 inEveryStore("peeks", ({ check, peek, run, pass }) => {
-  test("trap 33: a peek under other limits frees no caller", async () => {
+  test("trap 33: a peek under a faster limit does not refill the count", async () => {
     await check(throttle, 3);
 
     for (const read of [() => peek(fast), () => check(fast, 0)]) {
@@ -80,16 +79,19 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     const policy = policyOf([burst, daily]);
     const override = policyOf([tokenBucket({ capacity: 500, refill: "50/s" })]);
 
+    // The override lacks the daily quota, which keeps its count.
     await check(policy, 200);
     await check(override);
     await pass(60_000);
     assert.deepEqual(await remainingOf(policy), [300, 1_000 - 200]);
 
+    // The quota expires while it is absent.
     await check(policy);
     await check(override);
     await pass(DAY_MS);
     assert.deepEqual(await remainingOf(policy), [300, 1_000]);
 
+    // A reset under the override clears it too.
     await check(policy, 200);
     await check(override);
     await run({ kind: "reset", part: partOf(override) });
@@ -122,7 +124,7 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
   });
 
   for (const { name, limitOf } of ALGORITHMS) {
-    test(`a change to a faster limit and its undo hand out nothing: ${name}`, async () => {
+    test(`a change to a faster limit and back does not shorten the wait: ${name}`, async () => {
       // Under one name, a faster bucket only has new numbers, so it refills the same count.
       for (const named of name.endsWith("bucket") ? [{}] : [{}, { name: "quota" }]) {
         const slow = policyOf([{ ...limitOf(3), ...named }]);
@@ -151,21 +153,21 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     assert.deepEqual(await remainingOf(jobs), [5 - 2]);
   });
 
-  const reserve = (policy: Policy, cost: number, id = "r") => {
+  const reserve = (policy: Policy, { cost, id = "r" }: { cost: number; id?: string }) => {
     const record = { id, ttlUs: 3_600_000_000 };
     return run({ kind: "take", parts: [partOf(policy, cost)], record, receiptUs: record.ttlUs });
   };
-  const settle = (policy: Policy, cost: number, id = "r") => {
-    return run({ kind: "settle", parts: [{ ...partOf(policy), used: cost }], id });
+  const settle = (policy: Policy, { used, id = "r" }: { used: number; id?: string }) => {
+    return run({ kind: "settle", parts: [{ ...partOf(policy), used }], id });
   };
 
   test("a settlement after a change gives back to the limits that it was taken from", async () => {
     const hourly = fixedWindow({ name: "hourly", limit: 500, window: "1h" });
     const after = policyOf([hourly, daily, burst]);
-    await reserve(policyOf([burst, daily]), 200);
+    await reserve(policyOf([burst, daily]), { cost: 200 });
 
     await check(after, 50);
-    await settle(after, 20);
+    await settle(after, { used: 20 });
 
     assert.deepEqual(await remainingOf(after), [500 - 50, 1_000 - 50 - 20, 300 - 50 - 20]);
   });
@@ -176,27 +178,29 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     await check(quota("1s"), 1);
     await pass(2_000);
 
-    await reserve(quota("1s"), 8);
-    await settle(quota("1d"), 0);
+    await reserve(quota("1s"), { cost: 8 });
+    await settle(quota("1d"), { used: 0 });
 
-    assert.deepEqual(await remainingOf(quota("1d")), [2]);
+    assert.deepEqual(await remainingOf(quota("1d")), [10 - 8]);
   });
 
-  test("a receipt frees no later units after its bucket was absent", async () => {
-    const [before, between] = [policyOf([daily, burst]), policyOf([daily])];
-    await reserve(before, 200, "first");
-    await settle(before, 0, "first");
+  test("a settlement returns no refilled units to a bucket that was absent meanwhile", async () => {
+    const withBucket = policyOf([daily, burst]);
+    const withoutBucket = policyOf([daily]);
+    await reserve(withBucket, { cost: 200, id: "earlier" });
+    await settle(withBucket, { used: 0, id: "earlier" });
 
-    await reserve(before, 100);
-    await reserve(between, 2, "other");
-    await settle(between, 1, "other");
+    // While this reservation is open, another one gives units back under a policy without the bucket.
+    await reserve(withBucket, { cost: 100, id: "open" });
+    await reserve(withoutBucket, { cost: 2, id: "other" });
+    await settle(withoutBucket, { used: 1, id: "other" });
 
+    // The bucket refills the 100 units, and is then emptied. They must not come back a second time.
     await pass(10_000);
-    await check(before, 300);
+    await check(withBucket, 300);
+    await settle(withBucket, { used: 0, id: "open" });
 
-    await settle(before, 0);
-    const [, burstLeft] = await remainingOf(before);
-    // The settled 100 units had long been refilled, so they must not come back a second time.
+    const [, burstLeft] = await remainingOf(withBucket);
     assert.equal(burstLeft, 0);
   });
 

@@ -1,12 +1,9 @@
 // The tests that every database of the SQL store passes, besides the contract of all stores. equalsMemory() runs random
 // histories of calls through the database and the memory store, on a manual clock, and compares their answers.
-// raceWithKills() checks that no charge is lost or doubled if processes die.
 
 import assert from "node:assert/strict";
 import type { Clock } from "tidegate";
-import { askFor } from "tidegate-test-support/account";
 import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
-import { FLEET_SIZE, type FleetDatabase, insist, startFleet } from "tidegate-test-support/fleet";
 import {
   ALGORITHMS,
   BUSY_REFUNDS,
@@ -14,15 +11,12 @@ import {
   historyArbitrary,
 } from "tidegate-test-support/histories";
 import { type ComparedStore, holdEqual } from "tidegate-test-support/hold-equal";
-import { Ledger } from "tidegate-test-support/ledger";
 import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
-import { race, runRounds } from "tidegate-test-support/race";
 import { beforeEach, describe, test } from "vitest";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
-import { LIMITS, type PolicyName } from "../races/policies.ts";
 import { worldOf } from "../traps/worlds.ts";
 import { changedLimitsContract } from "./changed-limits-contract.ts";
 import { resetContract } from "./reset-contract.ts";
@@ -30,6 +24,7 @@ import { resetContract } from "./reset-contract.ts";
 /** Histories also restart their limiters. */
 const WITH_RESTARTS = true;
 
+/** By name, random histories. Each wrapper mixes further calls or values into the history that it is given. */
 const HISTORIES = {
   ...Object.fromEntries(
     ALGORITHMS.map((name) => [name, withEdges(withLists(historyArbitrary(name, WITH_RESTARTS)))]),
@@ -44,8 +39,9 @@ const US_PER_SECOND = 1_000_000;
 /** Lets a database decide by another clock. Its sweep would use the real one, so expired rows are hidden instead. */
 function onClock(database: () => RowDatabase, clock: Clock) {
   const expiries = new Map<string, number>();
-  let expiredUs = 0;
-  const isLive = (name: string) => US_PER_SECOND * expiries.get(name)! >= expiredUs;
+  /** The database's own time, by which rows expire. It moves only through setClock(). */
+  let databaseNowUs = 0;
+  const isLive = (name: string) => US_PER_SECOND * expiries.get(name)! >= databaseNowUs;
 
   const clocked: RowDatabase = {
     name: "the database",
@@ -64,7 +60,7 @@ function onClock(database: () => RowDatabase, clock: Clock) {
   };
 
   async function setClock(us = clock.now()) {
-    expiredUs = us;
+    databaseNowUs = us;
   }
   return { open: () => new SqlStore(clocked), setClock };
 }
@@ -100,41 +96,5 @@ export function equalsMemory(numRuns: number, openStore: (clock: Clock) => Compa
       const comparedAnswers = await holdEqual(openStore, histories, { numRuns });
       assert.ok(comparedAnswers > numRuns);
     });
-  }
-}
-
-/** Eight processes send lists in any order, and three are killed. Their lost calls are repeated under the same id. */
-export async function raceWithKills(database: FleetDatabase, calls: number): Promise<void> {
-  const fleet = await startFleet(database);
-  const names: PolicyName[] = ["user", "organisation", "endpoint", "bucket", "counter", "pair"];
-  try {
-    await runRounds(fleet, calls, async (round) => {
-      const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-      let sent = 0;
-      let denied = 0;
-
-      await race(fleet, round, async (random, place) => {
-        const policies = new Set([random.pick(names), random.pick(names), random.pick(names)]);
-        const key = () => `key-${random.below(3)}`;
-        const list = [...policies].map((policy) => ({ policy, key: key(), cost: 1 + (sent % 2) }));
-        const options = { id: `call-${sent}` };
-        sent += 1;
-
-        // If the process at `place` is killed, insist() repeats the call on another one.
-        const ask = () => insist(place, (at) => fleet.call(at, "check", list, options));
-        const { allowed } = await askFor(ledger, list, ask);
-        if (!allowed) denied += 1;
-      });
-
-      assert.ok(denied > 0, `${denied} denied`);
-      // The ledger has bounds for each key's use, from the answers. Both must equal what the database has.
-      for (const [index, { policy, key, limit, low, high }] of ledger.accounts.entries()) {
-        const { remaining } = await fleet.call(index % FLEET_SIZE, "peek", { policy, key });
-        const used = limit - remaining;
-        assert.deepEqual({ low, high }, { low: used, high: used }, `${policy}:${key}`);
-      }
-    });
-  } finally {
-    await fleet.stop();
   }
 }

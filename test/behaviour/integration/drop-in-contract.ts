@@ -64,7 +64,7 @@ export function hostContract(start: StartNode): void {
     });
     assert.equal(status, 429);
     const retryAfterSeconds = Number(headers.get("retry-after"));
-    assert.equal(Math.round(retryAfterSeconds / 600), 6, "an hour, to the nearest ten minutes");
+    assert.ok(retryAfterSeconds >= 55 * 60 && retryAfterSeconds < 65 * 60, "about an hour");
     assert.equal(sharingWarnings(), 1);
   });
 
@@ -96,18 +96,25 @@ export function hostContract(start: StartNode): void {
   }
 }
 
+/** The options of rateLimit() that the tests vary, and the work that the app does for each request. */
+interface AppOptions {
+  readonly max: number;
+  readonly windowMs?: number;
+  readonly skipSuccessfulRequests?: boolean;
+  readonly skipFailedRequests?: boolean;
+  readonly work?: () => Promise<void>;
+}
+
 export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "rateLimit">): void {
-  /** Starts an app that runs `work` for each request, and answers 401 at /wrong. `more` is for rateLimit(). */
+  /** Starts an app that answers 401 at /wrong, and 200 elsewhere. */
   async function start(
     t: TestContext,
     options: DropInOptions,
-    max: number,
-    more = {},
-    work = async () => {},
+    { work = async () => {}, ...hostOptions }: AppOptions,
   ) {
     const store = expressRateLimitStore(options);
     const decrement = vi.spyOn(store, "decrement");
-    const limit = rateLimit({ windowMs: HOUR_MS, max, keyGenerator: userOf, store, ...more });
+    const limit = rateLimit({ windowMs: HOUR_MS, keyGenerator: userOf, store, ...hostOptions });
     const app = express().set("env", "test").use(limit);
     app.use((req, res) => work().then(() => res.sendStatus(req.path === "/wrong" ? 401 : 200)));
     const { url, close } = await listen(app);
@@ -126,13 +133,16 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     return { url, limit, sendSkipped };
   }
 
-  hostContract(async (...args) => (await start(...args)).url);
+  hostContract(async (t, options, max) => (await start(t, options, { max })).url);
 
   test("a changed window has a count of its own", async (t) => {
     const store = (await startScene(t)).createStore();
-    assert.equal(await statuses((await start(t, { store, prefix: "a" }, 2)).url, 1), "200");
+    assert.equal(
+      await statuses((await start(t, { store, prefix: "a" }, { max: 2 })).url, 1),
+      "200",
+    );
 
-    const { url } = await start(t, { store, prefix: "a" }, 2, { windowMs: 2 * HOUR_MS });
+    const { url } = await start(t, { store, prefix: "a" }, { max: 2, windowMs: 2 * HOUR_MS });
     assert.equal(await statuses(url, 3), "200 200 429");
   });
 
@@ -141,7 +151,8 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
       const { proxy, createStore } = await startScene(t);
       await proxy.turn({ kind });
       const options = { store: createStore(), prefix: "a", onStoreFailure: "local" } as const;
-      const { url, limit, sendSkipped } = await start(t, options, 1, {
+      const { url, limit, sendSkipped } = await start(t, options, {
+        max: 1,
         skipSuccessfulRequests: true,
       });
 
@@ -151,7 +162,11 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
       await limit.resetKey("ann");
       await sendSkipped("/");
 
-      const failing = await start(t, { ...options, prefix: "b" }, 1, { skipFailedRequests: true });
+      const failing = await start(
+        t,
+        { ...options, prefix: "b" },
+        { max: 1, skipFailedRequests: true },
+      );
       await failing.sendSkipped("/wrong");
       assert.equal(await statuses(failing.url, 1), "200");
     });
@@ -164,9 +179,7 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     const { limit, sendSkipped } = await start(
       t,
       { store: createStore(), prefix: "a" },
-      1,
-      { skipSuccessfulRequests: true },
-      cutOffRedis,
+      { max: 1, skipSuccessfulRequests: true, work: cutOffRedis },
     );
 
     await sendSkipped("/");

@@ -25,6 +25,17 @@ import { recordKey } from "../../../packages/tidegate/src/stores/redis/protocol/
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
+import {
+  bytesOf,
+  doubles,
+  FOREIGN,
+  HOLD_BYTES,
+  IN_AN_HOUR_US,
+  LEDGER_HEAD_BYTES,
+  malformedLedgers,
+  malformedRecords,
+  NOW_US,
+} from "./foreign-values.ts";
 
 // Each limit allows 10 units.
 const bucket = tokenBucket({ capacity: 10, refill: "10/s" });
@@ -41,117 +52,6 @@ const LIMITS: readonly (readonly Limit[])[] = [
   [slidingLog({ limit: 10, window: "1h" })],
   [tokenBucket({ capacity: 10, refill: "10/s", soft: true })],
 ];
-
-const doubles = (...numbers: number[]) => Buffer.from(new Float64Array(numbers).buffer);
-/** A stored value is its rules as text, up to a "|", and then their states as doubles. */
-const bytesOf = (head: string, ...numbers: number[]) => {
-  return Buffer.concat([Buffer.from(head), doubles(...numbers)]);
-};
-
-const NOW_US = Date.UTC(2026, 5, 1, 12) * 1_000;
-const IN_AN_HOUR_US = NOW_US + 3_600_000_000;
-
-/** One reservation in a ledger: four doubles and eight bytes of text. */
-const hold = (at: number, held: number, until = IN_AN_HOUR_US) =>
-  Buffer.concat([doubles(at, 0, held, until), Buffer.alloc(8, " ")]);
-const HOLD_BYTES = 40;
-
-/** A ledger follows the state of a key. The last of its first three doubles is the number of its holds. */
-const ledger = (count: number, ...rest: Buffer[]) =>
-  Buffer.concat([doubles(IN_AN_HOUR_US, 0, count), ...rest]);
-const LEDGER_HEAD_BYTES = 3 * 8;
-
-/** More numbers than Lua can unpack at once. */
-const MANY = new Array<number>(20_000).fill(1);
-
-const FOREIGN: readonly Buffer[] = [
-  // Texts of other programs, and rules without a state.
-  ...[
-    "",
-    "|",
-    ";",
-    ";;|",
-    "0",
-    "hello",
-    '{"count":5}',
-    "tb",
-    "tb,100000,1,10",
-    "tb,100000,1,10|",
-  ].map((text) => {
-    return Buffer.from(text);
-  }),
-  // Possible values of a newer version.
-  bytesOf("zz,1|", IN_AN_HOUR_US, 5),
-  bytesOf("zz,1;tb,100000,1,10|", IN_AN_HOUR_US, 5, IN_AN_HOUR_US, 5),
-  bytesOf("tb,100000,1,10;zz,1|", IN_AN_HOUR_US, 5, IN_AN_HOUR_US, 5),
-  bytesOf("tb2,100000,1|", IN_AN_HOUR_US, 5),
-  bytesOf("tb,100000,1|", IN_AN_HOUR_US, 5),
-  bytesOf("tb,100000|", IN_AN_HOUR_US, 5),
-  bytesOf("tb,100000,1,10#|", IN_AN_HOUR_US, 5),
-  bytesOf("2:tb,100000,1,10|", IN_AN_HOUR_US, 5),
-  bytesOf("fwx,3600000000|", NOW_US, 5),
-  bytesOf("fw3600000000|", NOW_US, 5),
-  bytesOf("fw,3600000000,|", NOW_US, 5),
-  bytesOf("cwx|", NOW_US, 5, IN_AN_HOUR_US),
-  bytesOf("cc,5|", 5, IN_AN_HOUR_US, IN_AN_HOUR_US, IN_AN_HOUR_US),
-  bytesOf("ccx|", 5, IN_AN_HOUR_US, IN_AN_HOUR_US, IN_AN_HOUR_US),
-  // Numbers that Lua parses, but no rule contains.
-  ...["0", "-5", "0x10", "1e5", "nan", "inf", " 7", "", "9".repeat(40), "3600000000.5"].map(
-    (window) => {
-      return bytesOf(`fw,${window}|`, NOW_US, 5);
-    },
-  ),
-  ...["0,0", "0,1", "1,0", "9".repeat(40), `1,${"9".repeat(40)}`, `${"9".repeat(40)},7`].map(
-    (rule) => {
-      return bytesOf(`tb,${rule},10|`, IN_AN_HOUR_US, 5);
-    },
-  ),
-  // Known rules with numbers that no version writes.
-  ...[Number.NaN, Number.POSITIVE_INFINITY, 1e300, -5].flatMap((wrong) => [
-    bytesOf("tb,100000,1,10|", wrong, 5),
-    bytesOf("tb,1000000,3,10|", IN_AN_HOUR_US, wrong),
-    bytesOf("fw,3600000000|", NOW_US, wrong),
-    bytesOf("sw,3600000000|", NOW_US, 5, wrong),
-    bytesOf("sl,3600000000|", wrong, NOW_US, NOW_US),
-    bytesOf("fw,3600000000;tb,100000,1,10|", NOW_US, 5, wrong, 5),
-    bytesOf("tb,7,3,10|", wrong, wrong),
-  ]),
-  bytesOf("tb,100000,1,10|", ...MANY),
-  bytesOf(`${"fw,1;".repeat(10_000)}|`, ...MANY),
-];
-
-/** @param written a real ledger, to be cut short. */
-function malformedLedgers(written: Buffer): Buffer[] {
-  const id = Buffer.from("rules id");
-  const wrongRefunds = [
-    [],
-    [Number.NaN, 0],
-    [5, 1e9],
-    [5, Number.NaN],
-    [5, 2, IN_AN_HOUR_US, 5],
-    MANY,
-  ];
-  return [
-    ...FOREIGN,
-    // Wrong numbers in the head.
-    doubles(Number.NaN, 0, 0),
-    doubles(IN_AN_HOUR_US, Number.NaN, 0),
-    ledger(Number.NaN, hold(NOW_US, 5)),
-    ledger(2, hold(NOW_US, 5)),
-    ledger(0.5, hold(NOW_US, 5)),
-    // A hold with a wrong time, number of units or end.
-    ledger(1, hold(1, 5)),
-    ledger(1, hold(IN_AN_HOUR_US, 5)),
-    ledger(1, hold(Number.NaN, 5)),
-    ledger(1, hold(NOW_US, Number.NaN)),
-    ledger(1, hold(NOW_US, -5)),
-    ledger(1, hold(NOW_US, 1e300)),
-    ledger(1, hold(NOW_US, 5, Number.NaN)),
-    // Refunds that no version writes.
-    ...wrongRefunds.map((numbers) => ledger(0, id, doubles(...numbers))),
-    ...[1, 2, 10].map((cut) => written.subarray(0, written.length - cut)),
-  ];
-}
 
 const logKeyOf = (name: string) => `${name}:sl,3600000000`;
 const show = (value: Buffer) => JSON.stringify(value.toString("latin1"));
@@ -276,31 +176,18 @@ describe("foreign values", { skip: withoutRedis }, () => {
     await reserve();
     const written = (await server.client.getBuffer(name))!;
 
-    const values = [
-      ...FOREIGN,
-      bytesOf("A"),
-      bytesOf("A", IN_AN_HOUR_US, 1, NOW_US, 8),
-      // NaN in each of the four doubles that follow the first byte.
-      ...[0, 1, 2, 3].map((at) => {
-        return Buffer.from(written).fill(doubles(Number.NaN), 1 + 8 * at, 9 + 8 * at);
-      }),
-      ...[1, 7, 20, 60].map((cut) => written.subarray(0, written.length - cut)),
-      Buffer.concat([Buffer.from("Q"), written.subarray(1)]),
-      bytesOf("A", IN_AN_HOUR_US, 1, NOW_US, ...MANY),
-    ];
-
-    for (const value of values) {
+    for (const value of malformedRecords(written)) {
       const message = show(value);
       await resetRedis();
       await server.client.set(name, value);
 
       const { decision, done } = await reserve();
       assert.equal(done, true, message);
-      assert.equal(decision.remaining, 7, message);
+      assert.equal(decision.remaining, 10 - 3, message);
 
       const settled = await store.run({ kind: "settle", parts: [{ ...part, used: 1 }], id: "r" });
       assert.equal(settled.done, true, message);
-      assert.equal(settled.decision.remaining, 9, message);
+      assert.equal(settled.decision.remaining, 10 - 1, message);
     }
 
     await resetRedis();
@@ -353,7 +240,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     await server.client.del(logKeyOf(name));
 
     const sameInstant = await store.check({ policy, key: "k", cost: 3 });
-    assert.equal(sameInstant.remaining, 3);
+    assert.equal(sameInstant.remaining, 10 - 4 - 3);
     assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, false);
     await store.run({
       kind: "give",
@@ -361,8 +248,10 @@ describe("foreign values", { skip: withoutRedis }, () => {
       takenAt: Number.POSITIVE_INFINITY,
     });
     await server.client.del(logKeyOf(name));
-    await setRedisClock(server, NOW_US + 3_600_000_000);
-    assert.equal((await store.check({ policy, key: "k", cost: 10 })).remaining, 0);
+
+    await setRedisClock(server, IN_AN_HOUR_US);
+    const wholeLimit = await store.check({ policy, key: "k", cost: 10 });
+    assert.equal(wholeLimit.remaining, 0, "all ten units can be taken again");
   });
 
   test("a newer version's decision under an id holds, but its numbers are ignored", async () => {

@@ -54,7 +54,17 @@ test("the oldest supported versions keep the contracts", {
 }, async (t) => {
   const pins = Object.entries(OLDEST).map((pin) => pin.join("@"));
   const directory = install(...pins, ...NEST_PLATFORMS).folder;
-  const names = ["express", "fastify", "hono", "koa", "nest.slow", "socket-io", "ws", "grpc"];
+  const names = [
+    "express",
+    "fastify",
+    "hono",
+    "koa",
+    "nest.slow",
+    "nest.module.slow",
+    "socket-io",
+    "ws",
+    "grpc",
+  ];
   const files = names.map((name) => `packages/tidegate/test/middleware/${name}.test.ts`);
   // These make the nested run load the frameworks from that folder, and list them in loaded-versions.txt.
   const hooks = ["./resolve-from-cwd.ts", "./record-versions.ts"];

@@ -14,11 +14,8 @@ import { afterAll, test } from "vitest";
 import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
-import {
-  equalsMemory,
-  onDatabase,
-  raceWithKills,
-} from "../../behaviour/integration/database-suites.ts";
+import { equalsMemory, onDatabase } from "../../behaviour/integration/database-suites.ts";
+import { raceWithKills } from "../../behaviour/integration/race-with-kills.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 
 const HISTORIES = isRelease ? 100 : 5;

@@ -22,6 +22,9 @@ import { createTestLimiter, serve } from "./express-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 import { watchChanges } from "./until.ts";
 
+/** More than "login" ever allows, so that the first request is already denied. */
+const EXCESSIVE_COST = 3;
+
 testMiddleware(EXPRESS);
 
 describe("rateLimit on Express", () => {
@@ -104,7 +107,7 @@ describe("rateLimit on Express, after the response has begun", () => {
 
   it("waits for turns and permits even if the response was already sent", async () => {
     const { limiter, timer } = createSetup();
-    const begun = watchChanges();
+    const handlerCalls = watchChanges();
     let handled = 0;
     const application = express();
     application.use((_req, res, next) => {
@@ -115,25 +118,21 @@ describe("rateLimit on Express, after the response has begun", () => {
     application.use(rateLimit({ limiter, policy: "exports", key: () => "k" }));
     application.use(() => {
       handled += 1;
-      begun.tell();
+      handlerCalls.tell();
     });
     const url = await serve(application);
 
     await (await fetch(url)).text();
-    await begun.until(() => handled === 1);
+    await handlerCalls.until(() => handled === 1);
 
     // The second request must wait a second for its turn under "mail".
     await (await fetch(url)).text();
     await timer.untilWaiting(1);
     await timer.advanceMs(1_000);
-    await begun.until(() => handled === 2);
+    await handlerCalls.until(() => handled === 2);
 
     const { remaining } = await limiter.peek({ policy: "exports", key: "k" });
-    assert.equal(
-      remaining,
-      2,
-      "a permit is held while the response is under way, and this one was over",
-    );
+    assert.equal(remaining, 2, "no permit stays held for a response that has already ended");
   });
 
   it("aborts a partly sent response on a denial", async () => {
@@ -143,7 +142,12 @@ describe("rateLimit on Express, after the response has begun", () => {
       next();
     });
     application.use(
-      rateLimit({ limiter: createTestLimiter(), policy: "login", key: () => "k", cost: 3 }),
+      rateLimit({
+        limiter: createTestLimiter(),
+        policy: "login",
+        key: () => "k",
+        cost: EXCESSIVE_COST,
+      }),
     );
     application.use((_req, res) => void res.end(" and half"));
     const url = await serve(application);
@@ -183,14 +187,14 @@ describe("rateLimit on Express, after the client has left", () => {
     const errors: unknown[] = [];
     let handled = 0;
     const application = express();
-    const passedOn = Promise.withResolvers<void>();
+    const middlewareHasRun = Promise.withResolvers<void>();
     application.use((req, _res, next) => {
       // Like an earlier middleware that waits, for example for a session, while the client disconnects.
       req.socket.once("close", () => {
         next();
 
         // By the next turn of the event loop, the middleware has dealt with the request.
-        setImmediate(() => passedOn.resolve());
+        setImmediate(() => middlewareHasRun.resolve());
       });
     });
     application.use(rateLimit({ limiter, policy: "api" }));
@@ -208,7 +212,7 @@ describe("rateLimit on Express, after the client has left", () => {
     await once(socket, "connect");
     socket.write("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
     await once(socket.end(), "close");
-    await passedOn.promise;
+    await middlewareHasRun.promise;
 
     assert.equal(handled, 0);
     assert.deepEqual(errors, []);

@@ -17,6 +17,7 @@ import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
 import { createSetup, createWarningLog, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
+/** Turns the contract's options, which know no framework, into those for Fastify. */
 const optionsOf = translator<RateLimitOptions>({
   request: seenInNode,
   response: (_request, reply) => ({ status: reply.statusCode, sent: reply.raw.writableFinished }),
@@ -28,7 +29,7 @@ testMiddleware({
   name: "Fastify",
   proxySetting: /Fastify\(\{ trustProxy/,
   async serve({ guards, answer, trustProxy }) {
-    // The contract trusts at most one proxy by number, and that is the test itself on loopback.
+    // If the contract gives a number of proxies, its only proxy is the test itself, on loopback.
     const app = Fastify({ trustProxy: typeof trustProxy === "number" ? "127.0.0.1" : trustProxy });
     for (const guard of guards) app.register(rateLimit(optionsOf(guard)));
     app.setErrorHandler((error, _request, reply) => reply.code(500).send(errorBody(error)));
@@ -77,6 +78,27 @@ describe("rateLimit on Fastify: the options of routes", () => {
   });
 });
 
+/** Creates an app whose routes authenticate the user "ada" in the same hook in which the plugin runs. */
+async function createAppWithLogin(hook: "preValidation" | "preHandler") {
+  const users = new WeakMap<FastifyRequest, string>();
+  const authenticate = async (request: FastifyRequest) => void users.set(request, "ada");
+  const key = (request: FastifyRequest) => users.get(request) ?? clientIp(request);
+  const { limiter } = createSetup();
+  const { codes, onWarning } = createWarningLog();
+  const app = Fastify();
+  await app.register(rateLimit({ limiter, policy: "api", key, hook, onWarning }));
+
+  // Two routes share this object, and each must still count a request only once.
+  const sharedOptions = { [hook]: [authenticate] };
+  app.get("/single", { [hook]: authenticate }, ok);
+  app.get("/shared", sharedOptions, ok);
+  app.register(async (child) => child.get("/", sharedOptions, ok), { prefix: "/child" });
+  app.get("/health", { config: { tidegate: false } }, ok);
+
+  const rateLimitOf = async (url: string) => (await app.inject(url)).headers.ratelimit;
+  return { app, limiter, codes, rateLimitOf };
+}
+
 describe("rateLimit on Fastify: hooks", () => {
   it("reads the body in a later hook, of the plugin or of a route", async () => {
     const { limiter } = createSetup();
@@ -91,32 +113,24 @@ describe("rateLimit on Fastify: hooks", () => {
   });
 
   for (const hook of ["preValidation", "preHandler"] as const) {
-    it(`in ${hook}, counts the user whom a route's own hook authenticates`, async () => {
-      const users = new WeakMap<FastifyRequest, string>();
-      const authenticate = async (request: FastifyRequest) => void users.set(request, "ada");
-      const key = (request: FastifyRequest) => users.get(request) ?? clientIp(request);
-      const { limiter } = createSetup();
-      const { codes, onWarning } = createWarningLog();
-      const app = Fastify();
-      await app.register(rateLimit({ limiter, policy: "api", key, hook, onWarning }));
-
-      // Two routes share this object, and each must still count a request only once.
-      const sharedOptions = { [hook]: [authenticate] };
-      app.get("/single", { [hook]: authenticate }, ok);
-      app.get("/shared", sharedOptions, ok);
-      app.register(async (child) => child.get("/", sharedOptions, ok), { prefix: "/child" });
-      app.get("/health", { config: { tidegate: false } }, ok);
-
-      const rateLimitOf = async (url: string, method: "GET" | "HEAD" = "GET") =>
-        (await app.inject({ method, url })).headers.ratelimit;
+    it(`in ${hook}, counts the user whom a route's own hook authenticates, once a request`, async () => {
+      const { app, limiter, codes, rateLimitOf } = await createAppWithLogin(hook);
 
       assert.match(String(await rateLimitOf("/single")), /^"api";r=2;/);
-      assert.match(String(await rateLimitOf("/shared", "HEAD")), /^"api";r=1;/);
+      assert.match(
+        String((await app.inject({ method: "HEAD", url: "/shared" })).headers.ratelimit),
+        /^"api";r=1;/,
+      );
       assert.match(String(await rateLimitOf("/child/")), /^"api";r=0;/);
       assert.equal(await remaining(limiter, "api", "ada"), 0);
-      assert.equal(await rateLimitOf("/health"), undefined);
+      assert.deepEqual(codes, []);
+    });
 
-      // Nobody is authenticated on an unknown path, so the key is the address.
+    it(`in ${hook}, skips an exempt route, and counts an unknown path by its address`, async () => {
+      const { codes, rateLimitOf } = await createAppWithLogin(hook);
+      await rateLimitOf("/single");
+
+      assert.equal(await rateLimitOf("/health"), undefined);
       assert.match(String(await rateLimitOf("/unknown")), /^"api";r=2;/);
       assert.deepEqual(codes, []);
     });
@@ -159,7 +173,7 @@ describe("rateLimit on Fastify: hooks", () => {
   });
 });
 
-describe("rateLimit on Fastify: unusual uses", () => {
+describe("rateLimit on Fastify: injected requests and mistakes", () => {
   it("rejects an address that the application has set, if it is no IP address", async () => {
     const app = Fastify();
     app.addHook(
@@ -180,12 +194,14 @@ describe("rateLimit on Fastify: unusual uses", () => {
     await store.untilAsked("settle", 1);
   });
 
-  it("rejects a wrong registration and a misspelt policy", () => {
+  it("shows the right call if it is registered without its options", () => {
     assert.throws(
       () => rateLimit(Fastify() as never),
       /write app.register\(rateLimit\(options\)\)/,
     );
+  });
 
+  it("rejects a misspelt policy", () => {
     const limiter = createLimiter({
       policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
     });

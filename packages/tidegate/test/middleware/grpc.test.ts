@@ -37,7 +37,7 @@ const HOUR_MS = 3_600_000;
 
 /** Messages are plain text, which `String` decodes. */
 const encode = (text: string) => Buffer.from(text);
-/** The HTTP statuses in which the contract speaks, by the codes of gRPC. */
+/** The HTTP statuses in which the contract speaks, by the codes of gRPC. 418 is an application's own denial. */
 const STATUSES: Record<number, number> = {
   [status.OK]: 200,
   [status.ABORTED]: 418,
@@ -63,14 +63,11 @@ function createShop(options: RateLimitOptions[], handle: () => Promise<unknown>)
 async function start(
   t: TestContext,
   options: RateLimitOptions[],
-  handle = async (): Promise<unknown> => 0,
+  handle = async (): Promise<unknown> => undefined,
 ) {
   const server = createShop(options, handle);
-  const port = await promisify(server.bindAsync).call(
-    server,
-    "127.0.0.1:0",
-    ServerCredentials.createInsecure(),
-  );
+  const bind = promisify(server.bindAsync.bind(server));
+  const port = await bind("127.0.0.1:0", ServerCredentials.createInsecure());
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
     "grpc.enable_http_proxy": 0,
   });
@@ -100,6 +97,7 @@ async function start(
 }
 
 testCalls("gRPC", async (t, options, handle) => {
+  // The contract's options know no framework. These functions adapt their callbacks to gRPC.
   const optionsOf = translator<MethodOptions>({
     ...CALLBACKS,
     request: ({ path, metadata }) => ({
@@ -133,8 +131,11 @@ describe("rateLimit on gRPC", () => {
     assert.equal(await trailer("/Shop/Get", "ratelimit"), '"api";r=2;t=10, "login";r=0;t=60');
     assert.equal(await trailer("/Shop/Get", "retry-after"), "60");
     assert.equal((await call("/Shop/Health").ended).code, status.OK);
+  });
 
-    assert.throws(() => rateLimit({ ...common, methods: { Get: false } }), { field: "methods" });
+  it("rejects a method that is not named by its whole path", () => {
+    const { limiter } = createSetup();
+    assert.throws(() => rateLimit({ limiter, methods: { Get: false } }), { field: "methods" });
   });
 
   it("trap 40: stops the retries of a client that cannot wait long enough", async (t) => {

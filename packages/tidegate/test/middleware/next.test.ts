@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { denialMessage, rateLimitHeaders } from "tidegate";
 import { clientIp, withRateLimit } from "tidegate/next";
-import { test } from "vitest";
+import { describe, test } from "vitest";
 import { createSetup } from "./contract-setup.ts";
 
 const { limiter } = createSetup();
@@ -28,31 +28,51 @@ test("clientIp returns the key of a route handler from the headers alone", async
   assert.equal(clientIp(request, { trustProxy: 2 }), "192.0.2.1");
 });
 
-test("IP ranges trust a hidden peer, but not one that has disconnected", async () => {
+describe("if trustProxy lists the address of the proxy", () => {
   const trustProxy = ["2001:db8:1:2::7"];
-  const route = withRateLimit((request, _server: object) => new Response(clientIp(request)), {
-    limiter,
-    policy: "api",
-    trustProxy,
-    onWarning() {},
-  });
   const request = new Request("http://shop.example", { headers });
+  /** Answers with the client's address. A server may show the peer of the connection in the second argument. */
+  const createRoute = () =>
+    withRateLimit((request, _server: object) => new Response(clientIp(request)), {
+      limiter,
+      policy: "api",
+      trustProxy,
+      onWarning() {},
+    });
 
-  assert.equal(clientIp(headers, { trustProxy }), "192.0.2.1");
-  // Next.js passes only `params` as the second argument, and hides the peer.
-  assert.equal(await (await route(request, { params: {} })).text(), "192.0.2.1");
+  test("clientIp returns the address before the proxy's", () => {
+    assert.equal(clientIp(headers, { trustProxy }), "192.0.2.1");
+  });
 
-  const disconnectedPeer = { incoming: { socket: {} } };
-  await assert.rejects(route(request, disconnectedPeer), { field: "key" });
+  test("a route trusts the header under Next.js, which never shows the peer", async () => {
+    const nextContext = { params: {} };
+    const response = await createRoute()(request, nextContext);
+    assert.equal(await response.text(), "192.0.2.1");
+  });
+
+  test("a route fails if the server shows a socket that has lost its address", async () => {
+    const nodeBindings = { incoming: { socket: {} } };
+    await assert.rejects(createRoute()(request, nodeBindings), { field: "key" });
+  });
 });
 
-test("a wrong trustProxy is rejected with an example of a range", () => {
-  for (const wrong of [[], ["loopback"], ["10.0.0.1/8"], [1], "10.0.0.0/8", 17])
+const WRONG_TRUST_PROXY = {
+  "an empty list": [],
+  "a name in place of a range": ["loopback"],
+  "a range that does not begin at its first address": ["10.0.0.1/8"],
+  "a number in a list": [1],
+  "a range outside a list": "10.0.0.0/8",
+  "too many proxies": 17,
+};
+
+for (const [name, trustProxy] of Object.entries(WRONG_TRUST_PROXY)) {
+  test(`trustProxy rejects ${name}, with an example of a range`, () => {
     assert.throws(
-      () => clientIp(headers, { trustProxy: wrong as never }),
+      () => clientIp(headers, { trustProxy: trustProxy as never }),
       /trustProxy.*10.0.0.0\/8/,
     );
-});
+  });
+}
 
 test("an IP range that contains everybody causes a warning", async () => {
   const codes: string[] = [];
@@ -68,10 +88,13 @@ test("an IP range that contains everybody causes a warning", async () => {
   assert.deepEqual(codes, ["TIDEGATE_TRUST_PROXY_TRUE"]);
 });
 
-test("a wrong call names the right one", () => {
+test("clientIp without options, or with a promise of headers, shows the right call", () => {
   const remedy = /write clientIp\(await headers\(\), { trustProxy: 1 }\)/;
   assert.throws(() => clientIp(headers as never), remedy);
   assert.throws(() => clientIp(Promise.resolve(headers) as never, { trustProxy: 1 }), remedy);
+});
+
+test("clientIp without X-Forwarded-For says that the proxy must set it", () => {
   assert.throws(
     () => clientIp(new Headers(), { trustProxy: 1 }),
     /make your proxy set that header/,

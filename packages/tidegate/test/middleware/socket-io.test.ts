@@ -101,6 +101,7 @@ describe("Socket.IO", () => {
         limiter,
         policy: "api",
         cost: EXCESSIVE_COST,
+        // "typing" is exempt, and "say" costs a unit for each argument.
         events: { typing: false, say: { cost: ({ args }) => args.length } },
       }),
     );
@@ -156,7 +157,11 @@ describe("Socket.IO", () => {
     );
     const onEvent = vi.fn();
 
-    const { error } = await open().onAny(onEvent).emit("typing").emitWithAck("say");
+    const client = open();
+    client.onAny(onEvent);
+
+    client.emit("typing");
+    const { error } = await client.emitWithAck("say");
 
     assert.equal(error.status, 429);
     assert.equal(onEvent.mock.calls.length, 0);
@@ -203,7 +208,11 @@ describe("Socket.IO", () => {
     io.on("connection", (socket) => socket.on("export", handler.resolve));
 
     // The first event takes both permits, so the second is denied.
-    await nextEvent(open().emit("export").emit("export"), "rate-limited");
+    const client = open();
+    client.emit("export");
+    client.emit("export");
+    await nextEvent(client, "rate-limited");
+
     const acknowledge = await handler.promise;
     acknowledge();
 
@@ -233,7 +242,7 @@ describe("Socket.IO", () => {
   });
 });
 
-it("a client with retries receives a denial only in its callback, as the page says", async (t) => {
+it("a client with retries receives a denial only in its callback", async (t) => {
   const { io, open } = await start(t);
   const limits = [tokenBucket({ capacity: 1, refill: "1/h" })];
   const limiter = createLimiter({ policies: { api: { limits } } });

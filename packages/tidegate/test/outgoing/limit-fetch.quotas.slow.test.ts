@@ -50,8 +50,9 @@ async function callForFourMinutes(api: Api, { rate = "1/s", permits = 5, startSe
   };
 
   const abort = new AbortController();
-  // Both share the counts, but limitFetch sees two limiters, as it would in two processes.
-  const processes = [limiter, Object.create(limiter)];
+  // Both share the counts, but limitFetch sees two objects, as it would in two processes.
+  const limiterOfOtherProcess = Object.create(limiter);
+  const processes = [limiter, limiterOfOtherProcess];
   const callers = [...processes, ...processes].map(async (limiter) => {
     const limited = limitFetch({ limiter, policy: "api", key: "us", fetch });
     for (;;) await limited("https://api.example.com", { signal: AbortSignal.any([abort.signal]) });
@@ -105,7 +106,7 @@ for (const { rate, servers } of [
     });
 
 for (const [name, createApi] of Object.entries({
-  throttled: () => bucketApi("full"),
+  "a bucket whose reset is the time until it is full": () => bucketApi("full"),
   "our tokenBucket": () => tidegateApi(tokenBucket({ capacity: 60, refill: "1/s" })),
 }))
   test(`an empty bucket stops the calls for two units, not until it is full: ${name}`, async () => {
@@ -147,7 +148,7 @@ test("bodies that still stream do not count as calls in flight", async () => {
   assert.equal(denied, 0);
 });
 
-test("while the pace holds calls back, a unit is left for a call that no response has shown yet", async () => {
+test("a paced caller leaves the last unit, which another caller may have taken since the response", async () => {
   const api = fixedWindowApi();
   const sharedApi = async () => {
     const response = await api();

@@ -55,20 +55,24 @@ test("usage falls back to the policy's limits if the plan is gone", async () => 
   assert.equal(await remainingOf(), "daily 999/1000, burst 299/300");
 });
 
-test("an override replaces the limits that it names, and its undo hands out nothing", async () => {
-  const table: [override: Omit<OverrideOptions, "key">, expected: string][] = [
-    // The key takes 200 units before the override, and 1 under it.
-    [{ limits: [burst(500)] }, "daily 799/1000, burst 299/500"],
-    [{ limits: [daily(2_000)] }, "daily 1799/2000, burst 99/300"],
-    [{ limits: [burst(500)], only: true }, "burst 299/500"],
+test("an override replaces the limits that it names, and used units still count after it is removed", async () => {
+  // The key takes 200 units before the override, and 1 under it.
+  const table: { override: Omit<OverrideOptions, "key">; expected: string; dailyUsed?: number }[] =
     [
-      { limits: [concurrency({ name: "jobs", limit: 2, ttl: "1m" })] },
-      "daily 799/1000, burst 99/300, jobs 2/2",
-    ],
-    [{ plan: "pro" }, "burst 199/400, daily 4799/5000"],
-    [{ plan: "pro", limits: [daily(9_000)] }, "burst 199/400, daily 8799/9000"],
-  ];
-  for (const [override, expected] of table) {
+      { override: { limits: [burst(500)] }, expected: "daily 799/1000, burst 299/500" },
+      { override: { limits: [daily(2_000)] }, expected: "daily 1799/2000, burst 99/300" },
+      { override: { limits: [burst(500)], only: true }, expected: "burst 299/500", dailyUsed: 200 },
+      {
+        override: { limits: [concurrency({ name: "jobs", limit: 2, ttl: "1m" })] },
+        expected: "daily 799/1000, burst 99/300, jobs 2/2",
+      },
+      { override: { plan: "pro" }, expected: "burst 199/400, daily 4799/5000" },
+      {
+        override: { plan: "pro", limits: [daily(9_000)] },
+        expected: "burst 199/400, daily 8799/9000",
+      },
+    ];
+  for (const { override, expected, dailyUsed = 200 + 1 } of table) {
     const { limiter, remainingOf } = createApi();
     await limiter.check({ ...ann, cost: 200 });
 
@@ -77,8 +81,7 @@ test("an override replaces the limits that it names, and its undo hands out noth
     assert.equal(await remainingOf(), expected);
 
     limiter.setPolicy("api", API);
-    // 800 if the override has left "daily" out.
-    assert.match(await remainingOf(), /^daily (799|800)\/1000/);
+    assert.match(await remainingOf(), new RegExp(`^daily ${1_000 - dailyUsed}/1000`));
   }
 });
 
@@ -116,7 +119,7 @@ test("a reservation keeps its limits, permits included", async () => {
   assert.equal(await remainingOf(), "daily 8/10, slots 5/5");
 });
 
-test("a check that holds no permit is not the last charge", async () => {
+test("a check under nothing but permits charges nothing, so usage keeps the earlier plan", async () => {
   const { limiter } = createTestLimiter({ api: API }, { telemetry: { onWarning() {} } });
   await limiter.check({ ...ann, plan: "pro" });
   await limiter.check({ ...ann, limits: [concurrency({ limit: 5, ttl: "1m" })] });
@@ -188,7 +191,7 @@ test("usage shows the same plan on each node", async () => {
   }
 });
 
-test("a permit does not hide the plan of another unit", async () => {
+test("usage shows the plan of a reservation that takes both tokens and a permit", async () => {
   const permits = concurrency({ name: "load", limit: 5, ttl: "1m" });
   const plans = { pro: [{ ...daily(10), unit: "tokens" }, permits] };
   const clock = createManualClock();

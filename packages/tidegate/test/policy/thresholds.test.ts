@@ -21,6 +21,8 @@ import { createSharedStore } from "../support/shared-store.ts";
 
 const quota = fixedWindow({ name: "quota", limit: 100, window: "1d" });
 const API = { limits: [quota], thresholds: { quota: ["80%"] } };
+/** The time between the checks of a busy key, and of a quiet one. Hybrid must be exact for both. */
+const BUSY_AND_QUIET_PAUSES_MS = [1, 3_000];
 const request = { policy: "api", key: "k" };
 
 /** Returns a telemetry, and the `used` of the crossings that it has received. */
@@ -81,7 +83,7 @@ test("the hook receives the crossing of each call once", async () => {
   assert.deepEqual(used, [80, 81, 82, 83, 84]);
 });
 
-for (const pauseMs of [1, 3_000]) {
+for (const pauseMs of BUSY_AND_QUIET_PAUSES_MS) {
   test(`under hybrid, a denial reports no threshold, with ${pauseMs} ms between checks`, async () => {
     const { used, telemetry } = recordCrossings();
     const { check, timer, close } = createHybridNodes([quota], API, { telemetry });
@@ -95,7 +97,7 @@ for (const pauseMs of [1, 3_000]) {
   });
 }
 
-test("a list that is undone across slots reports a crossing that other calls have kept", async () => {
+test("a denied list reports its crossing if another call keeps the count above the threshold", async () => {
   // As in a Redis Cluster, the keys of a list are charged apart, and given back if one of them is denied.
   const store = createSharedStore(createManualClock(), { slots: true });
   const limiter = createLimiter<string>({
@@ -140,7 +142,7 @@ test("the hook receives the crossing of a late answer, and none of a fallback", 
   await close();
 });
 
-for (const pauseMs of [1, 3_000]) {
+for (const pauseMs of BUSY_AND_QUIET_PAUSES_MS) {
   test(`under hybrid, one node reports a crossing at its unit, with ${pauseMs} ms between checks`, async () => {
     const { used, telemetry } = recordCrossings();
     const { check, timer, close } = createHybridNodes([quota], API, { telemetry });
@@ -160,10 +162,12 @@ test("under gossip, each node reports a crossing once", async () => {
   const cluster = new Cluster({ policies: { api: API }, nodes: 3, random, startUs, telemetry });
   await cluster.pass(1_000);
 
-  for (let time = 0; time < 90; time += 1) {
-    assert.equal(await cluster.ask(time % 3, "api", "k", 1), 1, "one unit is allowed");
+  for (let unit = 1; unit <= 90; unit += 1) {
+    const node = (unit - 1) % 3;
+    const allowedUnits = await cluster.ask(node, request.policy, request.key, 1);
+    assert.equal(allowedUnits, 1);
     await cluster.pass(100);
-    if (time === 78) assert.deepEqual(used, [], "79 units are below the threshold");
+    if (unit === 79) assert.deepEqual(used, [], "still below the threshold");
   }
 
   assert.deepEqual(

@@ -21,7 +21,7 @@ const MESSAGE_START = {
   type: "message_start",
   message: { usage: { input_tokens: 20, cache_read_input_tokens: 30, output_tokens: 1 } },
 };
-const delta = (output_tokens: number, stop_reason?: string) => ({
+const messageDelta = (output_tokens: number, stop_reason?: string) => ({
   delta: { stop_reason },
   usage: { input_tokens: null, output_tokens },
 });
@@ -41,7 +41,7 @@ interface Charge {
 // Estimates are 7 tokens for a text, 1,600 for an image, and 10 for an answer without a maximum.
 const CHARGES: Record<string, Charge> = {
   // The response reports its usage.
-  "OpenAI's cache, inside its input": {
+  "OpenAI's cached tokens are a part of its input": {
     response: {
       usage: {
         prompt_tokens: 100,
@@ -52,13 +52,13 @@ const CHARGES: Record<string, Charge> = {
     // 60 plain + 30 × 0.1 read + 10 × 2 written + 2 × 10 output.
     charged: { input: 100, uncachedInput: 70, output: 2, microdollars: 103 },
   },
-  "Anthropic's cache, beside its input, and cumulative deltas": {
+  "Anthropic's cached tokens are added to its input, and only its last delta counts": {
     path: MESSAGES,
-    response: sse(MESSAGE_START, delta(4), delta(9, "end_turn")),
+    response: sse(MESSAGE_START, messageDelta(4), messageDelta(9, "end_turn")),
     // 20 plain + 30 × 0.1 read + 9 × 10 output.
     charged: { input: 50, uncachedInput: 20, output: 9, microdollars: 113 },
   },
-  "long writes to the cache, and iterations outside the totals": {
+  "long writes to the cache cost more, and iterations outside the totals are added": {
     path: MESSAGES,
     response: {
       type: "message",
@@ -77,49 +77,49 @@ const CHARGES: Record<string, Charge> = {
     // The totals lack the last two iterations: 21 plain + 3 × 2 written + 2 × 4 for an hour + 3 × 10 output.
     charged: { input: 26, uncachedInput: 26, output: 3, microdollars: 65 },
   },
-  "an embedding": {
+  "an embedding pays only for its input": {
     path: "/v1/embeddings?version=1",
     response: { usage: { prompt_tokens: 9 } },
     charged: { input: 9, uncachedInput: 9, output: 0, microdollars: 9 },
   },
   // The usage is missing or incomplete, so the request's maximum counts as the output.
-  "the reported input of a cut stream": {
+  "a cut stream pays its reported input and max_tokens": {
     path: MESSAGES,
     request: { max_tokens: 60 },
     response: sse(MESSAGE_START),
     charged: { input: 50, uncachedInput: 20, output: 60, microdollars: 623 },
   },
-  "the maximum times n, without usage": {
+  "without usage, each of n answers pays max_tokens": {
     request: { max_tokens: 20, n: 3 },
     response: sse(said("a")),
     charged: { input: 7, uncachedInput: 7, output: 60, microdollars: 607 },
   },
-  "the estimate, for a usage of zeros": {
+  "a usage of zeros keeps the estimate": {
     request: { max_tokens: 20 },
     response: usage(0, 0),
     charged: { input: 7, uncachedInput: 7, output: 20, microdollars: 207 },
   },
-  "the estimate, for a usage so far": {
+  "an interim usage keeps the estimate of the output": {
     request: { max_tokens: 20 },
     response: sse({ ...usage(5, 1), ...said("a") }),
     charged: { input: 5, uncachedInput: 5, output: 20, microdollars: 205 },
   },
-  "the default, for a maximum that is invalid or of another API": {
+  "a maximum that is invalid or of another API gives way to the default": {
     request: { max_tokens: -1, n: 0, max_output_tokens: 1 },
     response: "",
     charged: { input: 7, uncachedInput: 7, output: 10, microdollars: 107 },
   },
   // There is no usage, and the pieces of text, at 7 tokens each, exceed the estimate.
-  "the text that arrived, if it exceeds the default": {
+  "text beyond the default estimate is charged": {
     response: sse(said("a"), said("b")),
     charged: { input: 7, uncachedInput: 7, output: 14, microdollars: 147 },
   },
-  "the text that arrived, if the server ignores the maximum": {
+  "text beyond an ignored maximum is charged": {
     request: { max_completion_tokens: 1 },
     response: sse(said("a"), said("b")),
     charged: { input: 7, uncachedInput: 7, output: 14, microdollars: 147 },
   },
-  "text in any field of a delta, but not its role": {
+  "text in any field of a delta is charged, except its role": {
     response: sse(
       ...[
         { role: "assistant" },
@@ -131,25 +131,25 @@ const CHARGES: Record<string, Charge> = {
     charged: { input: 7, uncachedInput: 7, output: 21, microdollars: 217 },
   },
   // Unusual requests and responses.
-  "a final usage beside an empty delta": {
+  "a final usage counts even beside an empty delta": {
     response: sse(
       { choices: [{ delta: {}, finish_reason: "stop" }] },
       { ...usage(5, 2), ...said("") },
     ),
     charged: { input: 5, uncachedInput: 5, output: 2, microdollars: 25 },
   },
-  "the maximum for each prompt of a list": {
+  "each prompt of a list pays max_tokens": {
     path: "/v1/completions",
     request: { prompt: ["a", "b", "c"], max_tokens: 20 },
     response: "",
     charged: { input: 7, uncachedInput: 7, output: 60, microdollars: 607 },
   },
-  "a path that fetch shortens": {
+  "a path with .. is charged as the path that it resolves to": {
     path: `${CHAT}/x/..`,
     response: usage(5, 2),
     charged: { input: 5, uncachedInput: 5, output: 2, microdollars: 25 },
   },
-  "a fixed amount for an image": {
+  "an image pays a fixed amount, whatever its size": {
     request: { messages: [{ content: [image] }] },
     response: "",
     charged: { input: 1_607, uncachedInput: 1_607, output: 10, microdollars: 1_707 },
@@ -173,12 +173,13 @@ describe("charges", () => {
       const received = await call(respond, request, path);
 
       assert.equal(await received.text(), text);
-      // The entries are compared, so that the limits must also be in the order of the policy.
+      // The entries are compared, so that the limits must also be in the order of the policy. The last one,
+      // "streams", counts calls in flight.
       assert.deepEqual(Object.entries(await inUse()), Object.entries({ ...charged, streams: 0 }));
     });
   }
 
-  it("East Asian characters at about three times the others", async (t) => {
+  it("East Asian characters count about three times as much as others", async (t) => {
     const { budget, inUse } = setUp(t);
     const { countTokens: _, ...withDefaultCounter } = budget;
     const send = limitModelFetch({ ...withDefaultCounter, fetch: async () => streamed("") });
@@ -191,9 +192,9 @@ describe("charges", () => {
   });
 
   // A file has a flat estimate. A caller must not get that rate for a long text by labelling it as a file.
-  const text = "a".repeat(10_000);
-  const file = { type: "file", text };
-  const source = { type: "base64", data: text };
+  const longText = "a".repeat(10_000);
+  const file = { type: "file", text: longText };
+  const source = { type: "base64", data: longText };
   for (const [name, body, countsAs] of [
     ["a request", file, "text"],
     ["a message", { messages: [{ role: "user", ...file }] }, "text"],
@@ -202,17 +203,17 @@ describe("charges", () => {
     ["the result of a tool", { messages: [{ content: [{ content: [{ source }] }] }] }, "a file"],
     ["a list of inputs", { input: [{ role: "user", content: [image] }] }, "a file"],
   ] as const)
-    it(`a file's type in ${name} as ${countsAs}`, async (t) => {
+    it(`a part that is labelled as a file in ${name} counts as ${countsAs}`, async (t) => {
       const { call, inUse } = setUp(t, { countTokens: ({ length }) => length });
 
       await (await call(() => streamed(""), body)).text();
 
       const { input = 0 } = await inUse();
-      if (countsAs === "text") assert.ok(input > text.length, `${input}`);
+      if (countsAs === "text") assert.ok(input > longText.length, `${input}`);
       else assert.ok(input > 1_600 && input < 1_700, `${input}`);
     });
 
-  it("no tokens if the provider is not reached, and the estimate after a timeout", async (t) => {
+  it("a call pays nothing if the provider is not reached, and the estimate after a timeout", async (t) => {
     const { call, inUse } = setUp(t);
     const failure = new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } });
 
@@ -226,7 +227,7 @@ describe("charges", () => {
     assert.equal((await inUse()).output, DEFAULT_OUTPUT_TOKENS);
   });
 
-  it("an advisor's tokens, which the AI SDK has only in its raw usage", async (t) => {
+  it("an advisor's tokens are charged, although the AI SDK has them only in its raw usage", async (t) => {
     const { budget, inUse } = setUp(t);
     const raw = {
       input_tokens: 1,

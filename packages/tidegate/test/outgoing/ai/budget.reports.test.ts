@@ -17,8 +17,13 @@ import {
   usage,
 } from "./support.ts";
 
-/** Each word of the answers is one token, and each prompt is estimated at 10. */
-const countTokens = (text: string) => (text.startsWith("{") ? 10 : text.split("sea").length - 1);
+const PROMPT_TOKENS = 10;
+
+/** A prompt arrives as JSON. An answer repeats the word "sea", which is one token. */
+function countTokens(text: string): number {
+  const isPrompt = text.startsWith("{");
+  return isPrompt ? PROMPT_TOKENS : [...text.matchAll(/sea/g)].length;
+}
 
 const words = (count: number) => "sea ".repeat(count);
 const wordEvents = (count: number) => Array(count).fill(said("sea "));
@@ -44,111 +49,91 @@ interface Row {
   readonly warnings?: string[];
 }
 
-/** A row whose answer reports no usage. If it is whole, it pays 1.5 times the counted tokens: 15 for the prompt. */
-const withoutUsage = (body: object, answer: object, charged: Row["charged"]): Row => ({
-  body,
-  answer,
-  charged,
-  warnings: ["NO_USAGE"],
-});
+/** Without a report, a complete answer pays 1.5 times the counted tokens. */
+const COUNTED_PROMPT = 1.5 * PROMPT_TOKENS;
+const COUNTED_FOUR_WORDS = { input: COUNTED_PROMPT, output: 1.5 * 4 };
+/** If some of the output may be unseen, the estimate from before the call stays. */
+const ESTIMATE = { input: PROMPT_TOKENS, output: DEFAULT_OUTPUT_TOKENS };
+/** The library's estimate for an image. */
+const IMAGE_TOKENS = 1_600;
+
+const withoutUsage = (row: Row): Row => ({ warnings: ["NO_USAGE"], ...row });
 
 const WITHOUT_USAGE: Record<string, Row> = {
-  "a whole stream without usage pays its text and a half": withoutUsage({}, FOUR_WORDS, {
-    input: 15,
-    output: 6,
+  "a complete stream without usage pays 1.5 times its text": withoutUsage({
+    answer: FOUR_WORDS,
+    charged: COUNTED_FOUR_WORDS,
   }),
-  "a usage of zeros without a finish reason counts as no usage": withoutUsage(
-    {},
-    { ...usage(0, 0), choices: [{ message: { content: words(4) }, finish_reason: null }] },
-    { input: 15, output: 6 },
-  ),
-  "a whole body without usage pays its text and a half": withoutUsage(
-    {},
-    { choices: [choice({ content: words(4) })] },
-    { input: 15, output: 6 },
-  ),
-  "the margin ends at the maximum": withoutUsage({ max_tokens: 5 }, FOUR_WORDS, {
-    input: 15,
-    output: 5,
+  "a usage of zeros without a finish reason counts as no usage": withoutUsage({
+    answer: { ...usage(0, 0), choices: [{ message: { content: words(4) }, finish_reason: null }] },
+    charged: COUNTED_FOUR_WORDS,
   }),
-  "each event is a token at least": withoutUsage({}, [said("1"), said("2"), finishEvent()], {
-    input: 15,
-    output: 2,
+  "a complete body without usage pays 1.5 times its text": withoutUsage({
+    answer: { choices: [choice({ content: words(4) })] },
+    charged: COUNTED_FOUR_WORDS,
   }),
-  "an answer that its maximum ended has used it": withoutUsage(
-    { max_tokens: 50 },
-    [...wordEvents(4), finishEvent("length")],
-    { input: 15, output: 50 },
-  ),
-  "an answer that an unknown maximum ended pays its text and a half": withoutUsage(
-    {},
-    [...wordEvents(4), finishEvent("length")],
-    {
-      input: 15,
-      output: 6,
-    },
-  ),
-  "a cut stream keeps the estimate": withoutUsage({}, wordEvents(4), {
-    input: 10,
-    output: DEFAULT_OUTPUT_TOKENS,
+  "the margin does not raise the charge above max_tokens": withoutUsage({
+    body: { max_tokens: 5 },
+    answer: FOUR_WORDS,
+    charged: { input: COUNTED_PROMPT, output: 5 },
   }),
-  "a cut stream keeps the estimate with an empty list of prompts": withoutUsage(
-    { prompt: [] },
-    wordEvents(4),
-    {
-      input: 10,
-      output: DEFAULT_OUTPUT_TOKENS,
-    },
-  ),
-  "a cut stream keeps the estimate with a fraction of an answer": withoutUsage(
-    { n: 0.001 },
-    wordEvents(4),
-    {
-      input: 10,
-      output: DEFAULT_OUTPUT_TOKENS,
-    },
-  ),
-  "an error after the end keeps the estimate": withoutUsage({}, [...FOUR_WORDS, { error: {} }], {
-    input: 10,
-    output: DEFAULT_OUTPUT_TOKENS,
+  "each event is a token at least": withoutUsage({
+    answer: [said("1"), said("2"), finishEvent()],
+    charged: { input: COUNTED_PROMPT, output: 2 },
   }),
-  "a request for reasoning keeps the estimate": withoutUsage(
-    { reasoning_effort: "low" },
-    FOUR_WORDS,
-    {
-      input: 15,
-      output: DEFAULT_OUTPUT_TOKENS,
-    },
-  ),
-  "a request against reasoning pays its text and a half": withoutUsage(
-    { thinking: { type: "disabled" } },
-    FOUR_WORDS,
-    {
-      input: 15,
-      output: 6,
-    },
-  ),
-  "a model that hides its reasoning keeps the estimate": withoutUsage(
-    {},
-    [{ model: "gpt-5.2" }, ...FOUR_WORDS],
-    { input: 15, output: DEFAULT_OUTPUT_TOKENS },
-  ),
-  "a model without reasoning pays its text and a half": withoutUsage(
-    {},
-    [{ model: "gpt-4o" }, ...FOUR_WORDS],
-    {
-      input: 15,
-      output: 6,
-    },
-  ),
-  "a report without the input": withoutUsage({}, usage(0, 8), { input: 15, output: 8 }),
+  "an answer that stops for its length pays max_tokens": withoutUsage({
+    body: { max_tokens: 50 },
+    answer: [...wordEvents(4), finishEvent("length")],
+    charged: { input: COUNTED_PROMPT, output: 50 },
+  }),
+  "an answer that stops for its length without max_tokens pays for its text": withoutUsage({
+    answer: [...wordEvents(4), finishEvent("length")],
+    charged: COUNTED_FOUR_WORDS,
+  }),
+  "a cut stream keeps the estimate": withoutUsage({ answer: wordEvents(4), charged: ESTIMATE }),
+  "a cut stream keeps the estimate with an empty list of prompts": withoutUsage({
+    body: { prompt: [] },
+    answer: wordEvents(4),
+    charged: ESTIMATE,
+  }),
+  "a cut stream keeps the estimate if n is a fraction": withoutUsage({
+    body: { n: 0.001 },
+    answer: wordEvents(4),
+    charged: ESTIMATE,
+  }),
+  "an error after the end keeps the estimate": withoutUsage({
+    answer: [...FOUR_WORDS, { error: {} }],
+    charged: ESTIMATE,
+  }),
+  "a request that turns reasoning on keeps the estimate of the output": withoutUsage({
+    body: { reasoning_effort: "low" },
+    answer: FOUR_WORDS,
+    charged: { ...ESTIMATE, input: COUNTED_PROMPT },
+  }),
+  "a request that turns reasoning off pays for its text": withoutUsage({
+    body: { thinking: { type: "disabled" } },
+    answer: FOUR_WORDS,
+    charged: COUNTED_FOUR_WORDS,
+  }),
+  "a model that hides its reasoning keeps the estimate of the output": withoutUsage({
+    answer: [{ model: "gpt-5.2" }, ...FOUR_WORDS],
+    charged: { ...ESTIMATE, input: COUNTED_PROMPT },
+  }),
+  "a model without reasoning pays for its text": withoutUsage({
+    answer: [{ model: "gpt-4o" }, ...FOUR_WORDS],
+    charged: COUNTED_FOUR_WORDS,
+  }),
+  "a report without the input pays for the text of the prompt": withoutUsage({
+    answer: usage(0, 8),
+    charged: { input: COUNTED_PROMPT, output: 8 },
+  }),
 };
 
 /** Hidden reasoning is output, and the cache is input, whether or not a server includes them in those counts. */
 const REASONING_AND_CACHE: Record<string, Row> = {
   "reasoning beside the completion": {
     answer: reported({ completion_tokens_details: { reasoning_tokens: 2_000 } }),
-    charged: { input: 100, output: 2_010, microdollars: 20_200 },
+    charged: { input: 100, output: 2_010, microdollars: 100 + 2_010 * 10 },
   },
   "reasoning only in the total": {
     answer: reported({ total_tokens: 2_110 }),
@@ -164,12 +149,15 @@ const REASONING_AND_CACHE: Record<string, Row> = {
   },
   "a cache outside the prompt is no reasoning": {
     answer: reported({ total_tokens: 160, cache_read_input_tokens: 50 }),
-    charged: { input: 150, output: 10, microdollars: 205 },
+    charged: { input: 150, output: 10, microdollars: 100 + 50 * 0.1 + 10 * 10 },
   },
   ...Object.fromEntries(
     ["cached_tokens", "prompt_cache_hit_tokens", "num_cached_tokens"].map((name) => [
       `a cache under the name ${name}`,
-      { answer: reported({ [name]: 50 }), charged: { input: 100, output: 10, microdollars: 155 } },
+      {
+        answer: reported({ [name]: 50 }),
+        charged: { input: 100, output: 10, microdollars: 50 + 50 * 0.1 + 10 * 10 },
+      },
     ]),
   ),
 };
@@ -199,15 +187,15 @@ const USAGE_IN_OTHER_PLACES: Record<string, Row> = {
     ],
     charged: { input: 5, output: 2 },
   },
-  "a stream that is cut after the first of its answers": withoutUsage(
-    { n: 2, max_tokens: 50 },
-    [
+  "a stream that is cut after the first of its answers": withoutUsage({
+    body: { n: 2, max_tokens: 50 },
+    answer: [
       { choices: [{ index: 1, delta: {} }] },
       { error: {} },
       { ...finishEvent(), timings: timings(5, 1) },
     ],
-    { input: 5, output: 100 },
-  ),
+    charged: { input: 5, output: 2 * 50 },
+  }),
 };
 
 /** A report is wrong if the answer has more words than it admits, unless the model has not written those. */
@@ -242,26 +230,26 @@ const USAGE_AGAINST_TEXT: Record<string, Row> = {
     charged: { input: 5, output: 12 },
     warnings: ["WRONG_USAGE"],
   },
-  "search results in a message prove no output": {
+  "search results in a message do not count as output": {
     answer: { ...usage(5, 2), choices: [choice({ content: words(2), context: words(99) })] },
     charged: { input: 5, output: 2 },
   },
-  "an echo proves no output": {
+  "an echo of the prompt does not count as output": {
     body: { echo: true },
     answer: { ...usage(5, 2), choices: [{ text: words(7) }] },
     charged: { input: 5, output: 2 },
   },
-  "the start of the answer that the request has supplied proves no output": {
+  "the start of the answer that the request has supplied does not count as output": {
     body: { max_tokens: 2, messages: [{ role: "assistant", content: words(20) }] },
     answer: { ...usage(25, 2), choices: [choice({ content: words(22) })] },
     charged: { input: 25, output: 2 },
   },
-  "the user's messages in a compaction prove no output": {
+  "the user's messages in a compaction do not count as output": {
     path: "/v1/responses/compact",
     answer: { ...usage(5, 2), output: [{ role: "user", content: [{ text: words(99) }] }] },
     charged: { input: 5, output: 2 },
   },
-  "events of one letter each prove no more output than their words": {
+  "events of one letter each count only as their words": {
     answer: [...[...words(2)].map(said), finishEvent(), usage(5, 2)],
     charged: { input: 5, output: 2 },
   },
@@ -275,7 +263,9 @@ const OTHER_QUIRKS: Record<string, Row> = {
     warnings: ["MAXIMUM_IGNORED"],
   },
   "an ignored maximum, without usage": {
-    ...withoutUsage({ max_completion_tokens: 2 }, FOUR_WORDS, { input: 15, output: 6 }),
+    body: { max_completion_tokens: 2 },
+    answer: FOUR_WORDS,
+    charged: COUNTED_FOUR_WORDS,
     warnings: ["NO_USAGE", "MAXIMUM_IGNORED"],
   },
   "Ollama's own API": {
@@ -284,16 +274,15 @@ const OTHER_QUIRKS: Record<string, Row> = {
     charged: { input: 5, output: 3 },
   },
   "Ollama's own maximum and images, without an answer": {
-    ...withoutUsage(
-      { options: { num_predict: 20 }, images: ["A".repeat(99)] },
-      {},
-      { input: 1_610, output: 20 },
-    ),
     path: "/api/generate",
+    body: { options: { num_predict: 20 }, images: ["A".repeat(99)] },
+    answer: {},
+    charged: { input: PROMPT_TOKENS + IMAGE_TOKENS, output: 20 },
+    warnings: ["NO_USAGE"],
   },
   "sound without a price of its own": {
     answer: reported({ completion_tokens_details: { audio_tokens: 8 } }),
-    charged: { input: 100, output: 10, microdollars: 200 },
+    charged: { input: 100, output: 10, microdollars: 100 + 10 * 10 },
     warnings: ["NO_PRICE"],
   },
 };

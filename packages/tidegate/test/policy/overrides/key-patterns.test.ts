@@ -3,12 +3,9 @@
 // as an expired one, and the next less specific one is then tried.
 
 import assert from "node:assert/strict";
-import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { KeyPatterns } from "../../../src/policy/overrides/key-patterns.ts";
-import { OverrideTable } from "../../../src/policy/overrides/override-table.ts";
-import { assertRejected } from "../../options/spellings.ts";
 
 /** Each entry is its own pattern, so that the result shows which one matched. */
 function patternsOf(texts: readonly string[]): KeyPatterns<string> {
@@ -98,64 +95,6 @@ for (const [patterns, key, found] of LOOKUPS) {
   });
 }
 
-const LENGTH = "a key or pattern of 1 to 1024 characters";
-const UNIQUE = "unique among the keys and patterns";
-const RANGE = 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"';
-const REJECTIONS: [earlierKeys: string[], pattern: unknown, message: string][] = [
-  // No key or pattern.
-  [[], "", `${LENGTH}, got ""`],
-  [[], "x".repeat(1_025), `${LENGTH}, got "${"x".repeat(77)}..."`],
-  [[], undefined, `${LENGTH}, got nothing`],
-  [[], 7, `${LENGTH}, got 7`],
-  [[], "**", 'a key, or a pattern with one "*", got "**"'],
-  [[], "a*b*c", 'a key, or a pattern with one "*", got "a*b*c"'],
-  // Duplicates, also in another spelling.
-  [["a"], "a", `${UNIQUE}, got "a"`],
-  [["*"], "*", `${UNIQUE}, got "*"`],
-  [["ab*", "a*b"], "a*b", `${UNIQUE}, got "a*b"`],
-  [["yaczf*", "glbpp*"], "yaczf*", `${UNIQUE}, got "yaczf*"`],
-  [["10.1.2.3"], "::ffff:10.1.2.3", `${UNIQUE}, got "::ffff:10.1.2.3"`],
-  [["2001:db8::/32"], "2001:DB8:0::/32", `${UNIQUE}, got "2001:DB8:0::/32"`],
-  // Malformed ranges.
-  [[], "10.0.0.0/33", `${RANGE}, got "10.0.0.0/33"`],
-  [[], "10.0/16", `${RANGE}, got "10.0/16"`],
-  [[], "10.0.0.0/255.0.0.0", `${RANGE}, got "10.0.0.0/255.0.0.0"`],
-  [[], "10.0.0.0-10.0.0.255", `${RANGE}, got "10.0.0.0-10.0.0.255"`],
-  [[], "2001:db8::/129", `${RANGE}, got "2001:db8::/129"`],
-  // Addresses and ranges that would not match what their author means.
-  [[], "10.1.2.3/8", '"10.0.0.0/8", the start of the range, got "10.1.2.3/8"'],
-  [[], "2001:db8::9/64", '"2001:db8::/64", the start of the range, got "2001:db8::9/64"'],
-  [
-    [],
-    "2001:db8:1:2::9",
-    '"2001:db8:1:2::/64", because IPv6 clients are counted by /64, or "2001:db8:1:2::9/128" if your keys are single ' +
-      'addresses, got "2001:db8:1:2::9"',
-  ],
-  ...["64:ff9b::/96", "2002::/16", "2001::/32", "::ffff:10.0.0.0/104"].map(
-    (range): [string[], string, string] => {
-      const reason = "because clients in this IPv6 range are counted by their IPv4 address";
-      return [
-        [],
-        range,
-        `an IPv4 address or range such as "10.0.0.0/8", ${reason}, got "${range}"`,
-      ];
-    },
-  ),
-];
-
-for (const [earlierKeys, pattern, message] of REJECTIONS) {
-  test(`rejects: ${message}`, () => {
-    // The table validates the keys. Blocked keys have no limits to compile, so its callback must not be called.
-    const table = new OverrideTable("api", {}, assert.fail as never);
-    const keys = [...earlierKeys, pattern as string];
-    const fill = () => table.fill(keys.map((key) => ({ key, blocked: true })));
-    const field = `policies.api.overrides[${earlierKeys.length}].key`;
-
-    assertRejected(fill, field, `${field} must be ${message}`);
-    assert.equal(table.size, earlierKeys.length);
-  });
-}
-
 test("if an entry is not accepted, the next less specific one applies", () => {
   const patterns = patternsOf(["*", "ab", "a*", "*b", "b*"]);
   const offered: string[] = [];
@@ -188,6 +127,7 @@ test("keys of 1,024 characters match patterns of every length", () => {
     Array.from({ length: 1_023 }, (_, length) => [`${a(length)}b*`, `*b${a(length)}`]).flat(),
   );
 
+  // A miss tries every length. Repeated, a slow search would exceed the time limit of the test.
   for (let times = 0; times < 100; times += 1) assert.equal(patterns.find(a(1_024)), undefined);
   assert.equal(patterns.find(`${a(1_023)}b`), "*b");
   assert.equal(patterns.find(`b${a(1_023)}`), "b*");
@@ -206,112 +146,4 @@ test("supports many entries", () => {
     assert.equal(patterns.find(`tenant:${index}:x`), index);
     assert.equal(patterns.find(`tenant:${index}`), undefined);
   }
-});
-
-/** The reference: scans all patterns. An exact key wins, then the longest pattern, then the longest beginning. */
-function findSlowly(patterns: readonly string[], key: string, accepted: ReadonlySet<string>) {
-  const rankOf = (pattern: string) => {
-    const star = pattern.indexOf("*");
-    return star < 0 ? Number.POSITIVE_INFINITY : pattern.length * 10_000 + star;
-  };
-  const fitting = patterns.filter((pattern) => {
-    if (!accepted.has(pattern)) return false;
-    if (!pattern.includes("*")) return pattern === key;
-    const [before = "", after = ""] = pattern.split("*");
-    const isLongEnough = key.length >= before.length + after.length;
-    return isLongEnough && key.startsWith(before) && key.endsWith(after);
-  });
-  return fitting.toSorted((a, b) => (rankOf(a) < rankOf(b) ? 1 : -1))[0];
-}
-
-/** Looks each key up twice: among all patterns, and among the accepted ones. */
-function assertAgreesWithScan(
-  entries: [pattern: string, isAccepted: boolean][],
-  keys: string[],
-): void {
-  const all = entries.map(([pattern]) => pattern);
-  const accepted = new Set(
-    entries.filter(([, isAccepted]) => isAccepted).map(([pattern]) => pattern),
-  );
-  const patterns = patternsOf(all);
-
-  for (const key of keys) {
-    assert.equal(patterns.find(key), findSlowly(all, key, new Set(all)));
-    const found = patterns.find(key, (entry) => accepted.has(entry));
-    assert.equal(found, findSlowly(all, key, accepted));
-  }
-}
-
-test("finds the same entries as a linear scan", async () => {
-  const piece = fc.oneof(
-    fc.string({ unit: fc.constantFrom("a", "b"), maxLength: 4 }),
-    fc.string({ unit: fc.constantFrom("a", "b", ":", "é", "💧"), maxLength: 8 }),
-    // These two have the same hash.
-    fc.constantFrom("yaczf", "glbpp"),
-  );
-  const pattern = fc.oneof(
-    // "::" is an address.
-    piece.filter((text) => text !== "" && !text.includes("::")),
-    fc.tuple(piece, piece).map(([before, after]) => `${before}*${after}`),
-  );
-  const key = fc.oneof(
-    piece,
-    fc.array(piece, { maxLength: 3 }).map((pieces) => pieces.join("")),
-  );
-
-  await fc.assert(
-    fc.property(
-      fc.uniqueArray(fc.tuple(pattern, fc.boolean()), {
-        selector: ([text]) => text,
-        maxLength: 40,
-      }),
-      fc.array(key, { minLength: 1, maxLength: 10 }),
-      assertAgreesWithScan,
-    ),
-    { numRuns: sized(2_000) },
-  );
-});
-
-/** Turns up to ten bits into an IP range. They follow 11 zero bits, so they straddle the first two 16-bit groups. */
-function rangeOf(bits: string, isV6: boolean): string {
-  const value = Number.parseInt(bits.padEnd(10, "0"), 2);
-  const secondByte = value >> 5;
-  const thirdByte = (value & 31) << 3;
-  const address = isV6
-    ? `${secondByte.toString(16)}:${(thirdByte << 8).toString(16)}::`
-    : `0.${secondByte}.${thirdByte}.0`;
-  return `${address}/${11 + bits.length}`;
-}
-
-/** Adds each range, or deletes it if it is present. After each change, the client must be in the smallest one. */
-function assertSmallestRangeIsFound(
-  toggledPrefixes: string[],
-  clientBits: string,
-  isV6: boolean,
-): void {
-  const patterns = new KeyPatterns<string>();
-  const present = new Set<string>();
-
-  for (const prefix of toggledPrefixes) {
-    if (present.has(prefix)) {
-      present.delete(prefix);
-      patterns.set(rangeOf(prefix, isV6), undefined);
-    } else {
-      present.add(prefix);
-      patterns.set(rangeOf(prefix, isV6), prefix);
-    }
-
-    // All of these begin the same text, so the longest sorts last.
-    const matching = [...present].filter((candidate) => clientBits.startsWith(candidate));
-    assert.equal(patterns.find(rangeOf(clientBits, isV6)), matching.sort().at(-1));
-  }
-}
-
-test("finds the smallest range while ranges are added and deleted", async () => {
-  const bits = (minLength: number) =>
-    fc.string({ unit: fc.constantFrom("0", "1"), minLength, maxLength: 10 });
-  const prefixes = fc.array(bits(0), { size: "large" });
-  await fc.assert(fc.property(prefixes, bits(10), fc.boolean(), assertSmallestRangeIsFound), {
-    numRuns: sized(1_000, 25),
-  });
 });

@@ -1,14 +1,10 @@
 // An override gives a key other limits than those of its policy. The key's count belongs to the key, so the units in
 // use stay while overrides begin, change and end. The clock starts at midnight on 1 January 2026, at the beginning of a
 // window.
-// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type PolicyOptions, slidingLog, tokenBucket } from "tidegate";
-import { InMemory, wrapStore } from "tidegate/internal";
-import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { createManualClock } from "../../support/manual-clock.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";
 
 const MINUTE_MS = 60_000;
@@ -94,53 +90,4 @@ test("reset clears a key under any override", async () => {
   await limiter.reset(request);
   limiter.setPolicy("api", { limits });
   assert.equal((await limiter.check(request)).remaining, 6);
-});
-
-test("many overrides with their own limits are correct, without a table for each", async () => {
-  const keys = sized(10_000);
-  // Key number N may take N + 1 units. The state of even keys has one limit, and that of odd keys has two.
-  const limitsOf = (index: number) => {
-    if (index % 2 === 0) return hourly(index + 1);
-    const refill = `${(index % 7) + 1}/m`;
-    return [tokenBucket({ name: "more", capacity: index + 1, refill }), ...hourly(1e9)];
-  };
-  const overrides = Array.from({ length: keys }, (_, index) => ({
-    key: `user:${index}`,
-    limits: limitsOf(index),
-  }));
-  const { limiter } = createTestLimiter({ api: { limits: hourly(3), overrides } });
-  const before = process.memoryUsage().arrayBuffers;
-
-  // The first round takes a unit, and the second reads the count back.
-  for (const cost of [1, 0]) {
-    for (let index = 0; index < keys; index += 1) {
-      const decision = await limiter.check({ policy: "api", key: `user:${index}`, cost });
-      assert.equal(decision.limit, index + 1, `limit of user:${index}`);
-      assert.equal(decision.remaining, index, `remaining of user:${index}`);
-    }
-  }
-
-  const grown = process.memoryUsage().arrayBuffers - before;
-  // A table has room for 1,024 keys at once: 1,000 of them would take 17 MB.
-  assert.ok(grown < 5_000_000, `${grown} bytes for ${keys} keys of 2 or 4 numbers`);
-  assert.equal((await limiter.check({ policy: "api", key: "user:10000" })).limit, 3);
-});
-
-test("a list over limits with different windows takes units from the right key, swept or not", async () => {
-  // The state of "a" has expired when the list finds it. The sweep for the new key "vip" must not free its slot then.
-  const clock = createManualClock();
-  const store = new InMemory({ clock, sweepSlots: 100 });
-  const api = {
-    limits: hourly(5),
-    overrides: [{ key: "vip", limits: [...hourly(5), { ...hourly(50)[0]!, name: "more" }] }],
-  };
-  const { limiter } = createTestLimiter({ api }, { clock, store: wrapStore(store) });
-  const request = (key: string, cost = 1) => ({ policy: "api", key, cost });
-  await limiter.check(request("a"));
-  clock.advanceMs(120 * MINUTE_MS);
-
-  assert.equal((await limiter.check([request("a", 5), request("vip")])).allowed, true);
-  assert.equal((await limiter.peek(request("a"))).allowed, false);
-  assert.equal((await limiter.peek(request("vip"))).remaining, 4);
-  assert.equal(store.size, 2);
 });

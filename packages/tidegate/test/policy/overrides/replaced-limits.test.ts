@@ -16,7 +16,7 @@ import { test } from "vitest";
 
 const per = (window: string, limit: number, name?: string) => fixedWindow({ limit, window, name });
 
-/** Creates a limiter. `overrideWith` sets the limits of one key, and `sizes` lists the size of each of its limits. */
+/** Creates a limiter. `overrideWith` sets the limits of one key, and `sizes` lists the units that each allows. */
 function createApi(api: PolicyOptions) {
   const warnings: string[] = [];
   const limiter = createLimiter({
@@ -50,8 +50,8 @@ test("a burst needs no name, also in an override", () => {
     limits: burst({ rate: "10/s", upTo: "15/s", for: "5s" }),
   });
   overrideWith({ algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" });
-  // A burst is two buckets: 100 + 5 × (150 − 100) units, and one second at 150.
-  assert.deepEqual(sizes(), [350, 150]);
+  // A burst is two buckets: one for its five seconds, and one for the peak rate.
+  assert.deepEqual(sizes(), [100 + 5 * (150 - 100), 150]);
 });
 
 test("a limit that matches none is rejected with the ids", () => {
@@ -75,14 +75,17 @@ test("a name chooses the limit to replace, or adds one", () => {
     overrideWith(per("1h", 9, name));
     assert.deepEqual(sizes(), after, name);
   }
+});
 
-  // An id that the policy lacks adds nothing. It applies once a request brings such a limit.
+test("an id that the policy lacks adds nothing, but applies to a request that brings such a limit", () => {
+  const { overrideWith, sizes } = createApi({ limits: [per("1m", 5), per("1d", 100, "day")] });
+
   overrideWith(per("1h", 9, "/1h"));
   assert.deepEqual(sizes(), [5, 100]);
   assert.deepEqual(sizes({ limits: [per("1h", 1)] }), [9]);
 });
 
-test("a single limit is not replaced by permits, by another unit, or by one of two", () => {
+test("a policy's only limit is not replaced by permits, by another unit, or if two limits could be meant", () => {
   const { overrideWith } = createApi({ limits: [per("1m", 5)] });
   for (const limits of [
     [concurrency({ limit: 1, ttl: "1m" })],
@@ -169,7 +172,7 @@ test("an override follows its limit to another id, and back", () => {
   }
 });
 
-test("an override does not follow to permits, to another unit, or to one of two", () => {
+test("an override does not follow to permits, to another unit, or if two limits could be meant", () => {
   for (const limits of [
     [concurrency({ limit: 1, ttl: "1m" })],
     [{ ...per("1s", 1), unit: "tokens" }],
@@ -187,21 +190,28 @@ test("an override does not follow to permits, to another unit, or to one of two"
 });
 
 test("an override follows in each plan, and leaves a plan's further limit alone", () => {
-  const policy = (defaultWindow: string, ...proWindows: string[]) => ({
-    limits: [per(defaultWindow, 1)],
-    plans: { pro: proWindows.map((window) => per(window, 2)) },
+  const { limiter, overrideWith, sizes, warnings } = createApi({
+    limits: [per("1s", 1)],
+    plans: { pro: [per("1s", 2)] },
   });
-  const { limiter, overrideWith, sizes, warnings } = createApi(policy("1s", "1s"));
-  overrideWith(per("1s", 50));
-
-  for (const next of [policy("1m", "1s"), policy("1m", "1m")]) {
-    limiter.setPolicy("api", next);
+  const changeTo = ({ standard, pro }: Record<"standard" | "pro", Limit[]>) =>
+    limiter.setPolicy("api", { limits: standard, plans: { pro } });
+  function assertBothPlansAreOverridden() {
     assert.deepEqual(sizes(), [50]);
     assert.deepEqual(sizes({ plan: "pro" }), [50]);
     assert.deepEqual(warnings, []);
   }
+  overrideWith(per("1s", 50));
 
-  limiter.setPolicy("api", policy("1m", "1m", "1d"));
-  limiter.setPolicy("api", policy("1d", "1m", "1d"));
+  changeTo({ standard: [per("1m", 1)], pro: [per("1s", 2)] });
+  assertBothPlansAreOverridden();
+
+  changeTo({ standard: [per("1m", 1)], pro: [per("1m", 2)] });
+  assertBothPlansAreOverridden();
+
+  // The override follows the standard limit to "/1d", which is also the id of the further limit of "pro".
+  const pro = [per("1m", 2), per("1d", 2)];
+  changeTo({ standard: [per("1m", 1)], pro });
+  changeTo({ standard: [per("1d", 1)], pro });
   assert.deepEqual(sizes({ plan: "pro" }), [50, 2]);
 });

@@ -15,7 +15,7 @@ import {
 } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
-import { test } from "vitest";
+import { describe, test } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { shareOfPolicy } from "../../../src/policy/shares/node-share.ts";
 import { partOfLimit } from "../../../src/policy/shares/share.ts";
@@ -77,7 +77,7 @@ test("all shares together are at most the limit, or one unit for each node", asy
   );
 });
 
-test("a share can be divided again for more nodes, and the share of one node is the limit", async () => {
+test("dividing a limit or a share among one node leaves its size", async () => {
   await fc.assert(
     fc.property(hardLimit, nodeCount, (limit, nodes) => {
       const again = partOfLimit(shareOfLimit(limit, nodes), 1, 1);
@@ -87,30 +87,44 @@ test("a share can be divided again for more nodes, and the share of one node is 
   );
 });
 
-test("a share of a policy keeps its name and settings; the share of one node is the policy itself", () => {
+describe("a share of a policy", () => {
   const limits = [
     fixedWindow({ limit: 100, window: "1m", name: "minute" }),
     tokenBucket({ capacity: 10, refill: "1/s", name: "burst" }),
   ];
   const policy = createPolicy("api", { limits, nearLimit: "75%", shadow: true, timeout: "20ms" });
-  assert.equal(shareOfPolicy(policy, 1), policy);
 
-  const share = shareOfPolicy(policy, 4);
-  // A window gets a "debt bucket" of two shares beside it, for costs above one share. It has the window's name.
-  assert.deepEqual(share.limitNames, ["minute", "burst", "minute"]);
-  assert.deepEqual(
-    share.limits.map(({ limit }) => limit),
-    [25, 2, 50],
-  );
-  // 75 % are reached with a quarter left: 6 of 25, and 0 of 2. The debt bucket appears as its window.
-  assert.deepEqual(share.nearRemaining, [6, 0, 6]);
-  assert.equal(share.name, "api");
-  assert.equal(share.shadow, true);
-  assert.equal(share.timeoutMs, 20);
-  // The width is the count of numbers in a key's state, and the debt bucket adds two.
-  assert.equal(share.width, policy.width + 2);
-  assert.notEqual(share.identity, policy.identity);
-  assert.notEqual(share.identity, shareOfPolicy(policy, 3).identity);
+  test("is the policy itself for one node", () => {
+    assert.equal(shareOfPolicy(policy, 1), policy);
+  });
+
+  test("keeps the policy's name and settings", () => {
+    const { name, shadow, timeoutMs } = shareOfPolicy(policy, 4);
+    assert.deepEqual({ name, shadow, timeoutMs }, { name: "api", shadow: true, timeoutMs: 20 });
+  });
+
+  test("gives a window a bucket of two shares under the same name, for costs above one share", () => {
+    const share = shareOfPolicy(policy, 4);
+    const numbersInBucketState = 2;
+
+    assert.deepEqual(share.limitNames, ["minute", "burst", "minute"]);
+    assert.deepEqual(
+      share.limits.map(({ limit }) => limit),
+      [25, 2, 2 * 25],
+    );
+    assert.equal(share.width, policy.width + numbersInBucketState);
+  });
+
+  test("is near its limit with a quarter of the share left, and the added bucket when its window is", () => {
+    const [minute, burst] = [Math.floor(25 / 4), Math.floor(2 / 4)];
+    assert.deepEqual(shareOfPolicy(policy, 4).nearRemaining, [minute, burst, minute]);
+  });
+
+  test("has another identity for each number of nodes", () => {
+    const { identity } = shareOfPolicy(policy, 4);
+    assert.notEqual(identity, policy.identity);
+    assert.notEqual(identity, shareOfPolicy(policy, 3).identity);
+  });
 });
 
 test("units taken under one share count under the next", async () => {

@@ -1,68 +1,21 @@
 // rateLimitHeaders() turns a decision and the description of its policy into headers. RateLimit-Policy lists each limit
 // with its quota `q` and its window `w`. RateLimit has the deciding limit, with the remaining units `r` and the time
 // `t` until there are more. Times are seconds, rounded up. The tests read these fields with an RFC 9651 parser that is
-// not ours.
+// not ours. The policy API is a bucket of 100 units in 10 s, and decisionOf() defaults to its first request.
 
 import assert from "node:assert/strict";
-import { parseList } from "structured-headers";
-import type { AlgorithmName, Decision, LimitDescription, PolicyDescription } from "tidegate";
+import type { PolicyDescription } from "tidegate";
 import { describe, it } from "vitest";
 import {
   HEADER_VERSIONS,
   rateLimitHeaders,
   retryHeaders,
 } from "../../../../src/middleware/core/response/rate-limit-headers.ts";
+import { API, decisionOf, parseItem, parseItems, policyWith } from "./header-fixtures.ts";
 
 const DAY_MS = 86_400_000;
 
-const API: PolicyDescription = {
-  name: "api",
-  limits: [{ name: "api", algorithm: "token-bucket", limit: 100, windowMs: 10_000, soft: false }],
-  shadow: false,
-};
-
-/** By default, the first request under API: one unit is used, and returns in 100 ms. */
-function decisionOf(overrides: Partial<Decision> = {}): Decision {
-  return {
-    allowed: true,
-    policy: "api",
-    key: "user:42",
-    limitName: "api",
-    limit: 100,
-    remaining: 99,
-    retryAfterMs: 0,
-    resetAfterMs: 100,
-    delayMs: 0,
-    soft: false,
-    nearLimit: false,
-    shadow: false,
-    source: "local",
-    ...overrides,
-  };
-}
-
 const BLOCKED = { allowed: false, limitName: "blocked", limit: 0, remaining: 0 };
-
-/** Describes the policy API with changes to its limit. */
-function policyWith(limit: Partial<LimitDescription>): PolicyDescription {
-  return { ...API, limits: [{ ...API.limits[0]!, ...limit }] };
-}
-
-/** Parses a field into its items, each with its name and its parameters. */
-function parseItems(field: string | undefined): Record<string, unknown>[] {
-  return parseList(field ?? "").map(([name, parameters]) => {
-    assert.equal(typeof name, "string");
-    assert.ok(!parameters.has("name"));
-    return { name, ...Object.fromEntries(parameters) };
-  });
-}
-
-/** Parses a field that must have exactly one item. */
-function parseItem(field: string | undefined): Record<string, unknown> {
-  const items = parseItems(field);
-  assert.equal(items.length, 1);
-  return items[0]!;
-}
 
 describe("rateLimitHeaders", () => {
   it("writes the fields exactly", () => {
@@ -207,7 +160,7 @@ describe("rateLimitHeaders", () => {
     assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: 99 });
   });
 
-  it("trap 40: no wait of a denial overflows a JavaScript timer, even with a fifth more", () => {
+  it("trap 40: no wait of a denial overflows a JavaScript timer, even if the client adds 20 % of jitter", () => {
     const monthly = policyWith({ algorithm: "calendar-window", windowMs: 28 * DAY_MS });
     const maxWaitSeconds = String(20 * 86_400);
 
@@ -276,133 +229,6 @@ describe("rateLimitHeaders", () => {
     assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: max, w: max });
     assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: 0, t: max });
   });
-});
-
-/** A limit, and the `w` that is expected for it. */
-type LimitCase = Pick<LimitDescription, "algorithm" | "limit" | "windowMs"> & { w: number };
-/** The numbers of an allowed decision, and the `t` that is expected for them. An unused limit has none. */
-type DecisionCase = Pick<Decision, "remaining" | "resetAfterMs"> & { t: number | undefined };
-
-function testTimes({ algorithm, limit, windowMs, w }: LimitCase, decisions: DecisionCase[]): void {
-  for (const { remaining, resetAfterMs, t } of decisions) {
-    it(`${algorithm} ${limit} per ${windowMs} ms, ${remaining} left, reset in ${resetAfterMs} ms`, () => {
-      const headers = rateLimitHeaders(
-        decisionOf({ limit, remaining, resetAfterMs }),
-        policyWith({ algorithm, limit, windowMs }),
-      );
-
-      assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: limit, w });
-      const expected = t === undefined ? { r: remaining } : { r: remaining, t };
-      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", ...expected });
-    });
-  }
-}
-
-describe("the window and the time until the next unit", () => {
-  // A bucket returns its used units one by one, so the first comes (used - 1) × window ÷ limit before the reset.
-  testTimes({ algorithm: "token-bucket", limit: 100, windowMs: 100_000, w: 100 }, [
-    { remaining: 99, resetAfterMs: 1_000, t: 1 },
-    { remaining: 50, resetAfterMs: 50_000, t: 1 },
-    { remaining: 50, resetAfterMs: 49_001, t: 1 },
-  ]);
-  testTimes({ algorithm: "token-bucket", limit: 10, windowMs: 600_000, w: 600 }, [
-    { remaining: 0, resetAfterMs: 570_000, t: 30 },
-    { remaining: 0, resetAfterMs: 600_000, t: 60 },
-    { remaining: 0, resetAfterMs: 540_001, t: 1 },
-    { remaining: 10, resetAfterMs: 0, t: undefined },
-    // In debt of 5 units, so six must return before there is one.
-    { remaining: 0, resetAfterMs: 900_000, t: 360 },
-  ]);
-  testTimes({ algorithm: "token-bucket", limit: 1_000_000, windowMs: 1_000, w: 1 }, [
-    { remaining: 0, resetAfterMs: 1_000, t: 1 },
-  ]);
-  testTimes({ algorithm: "token-bucket", limit: 1, windowMs: 2_592_000_000, w: 2_592_000 }, [
-    { remaining: 0, resetAfterMs: 2_592_000_000, t: 2_592_000 },
-  ]);
-  // A queue of 9 and the unit that goes at once.
-  testTimes({ algorithm: "leaky-bucket", limit: 10, windowMs: 10_000, w: 10 }, [
-    { remaining: 9, resetAfterMs: 1_000, t: 1 },
-  ]);
-  testTimes({ algorithm: "leaky-bucket", limit: 10, windowMs: 100_000, w: 100 }, [
-    { remaining: 0, resetAfterMs: 95_000, t: 5 },
-  ]);
-  testTimes({ algorithm: "leaky-bucket", limit: 1, windowMs: 60_000, w: 60 }, [
-    { remaining: 0, resetAfterMs: 60_000, t: 60 },
-  ]);
-
-  // A fixed window returns all units at its end.
-  testTimes({ algorithm: "fixed-window", limit: 5, windowMs: 60_000, w: 60 }, [
-    { remaining: 4, resetAfterMs: 59_001, t: 60 },
-    { remaining: 4, resetAfterMs: 59_000, t: 59 },
-    { remaining: 0, resetAfterMs: 1, t: 1 },
-    { remaining: 5, resetAfterMs: 0, t: undefined },
-  ]);
-  testTimes({ algorithm: "fixed-window", limit: 10, windowMs: 200, w: 1 }, [
-    { remaining: 9, resetAfterMs: 150, t: 1 },
-  ]);
-  testTimes({ algorithm: "fixed-window", limit: 10, windowMs: 1_500, w: 2 }, [
-    { remaining: 9, resetAfterMs: 1_200, t: 2 },
-  ]);
-
-  // A sliding window lets the units of one window fade during the next.
-  // This window ends in 20 s; then one of 4 fades every 15 s.
-  testTimes({ algorithm: "sliding-window", limit: 5, windowMs: 60_000, w: 60 }, [
-    { remaining: 1, resetAfterMs: 80_000, t: 35 },
-    { remaining: 4, resetAfterMs: 80_000, t: 80 },
-    // One of the 4 units of the previous window returns after a quarter of the remaining time at the latest.
-    { remaining: 1, resetAfterMs: 40_000, t: 10 },
-    { remaining: 4, resetAfterMs: 60_000, t: 60 },
-    { remaining: 5, resetAfterMs: 0, t: undefined },
-  ]);
-
-  // For a log and a calendar window, `t` is the reset.
-  testTimes({ algorithm: "sliding-log", limit: 5, windowMs: 60_000, w: 60 }, [
-    { remaining: 3, resetAfterMs: 45_500, t: 46 },
-  ]);
-  testTimes({ algorithm: "sliding-log", limit: 5, windowMs: 500, w: 1 }, [
-    { remaining: 0, resetAfterMs: 499, t: 1 },
-  ]);
-  testTimes({ algorithm: "calendar-window", limit: 5, windowMs: 86_400_000, w: 86_400 }, [
-    { remaining: 0, resetAfterMs: 3_600_000, t: 3_600 },
-  ]);
-  testTimes({ algorithm: "calendar-window", limit: 5, windowMs: 604_800_000, w: 604_800 }, [
-    { remaining: 4, resetAfterMs: 604_800_000, t: 604_800 },
-  ]);
-  // A month is described as 28 days, and its `w` is 31 days. A fixed window of 28 days keeps its length.
-  testTimes({ algorithm: "calendar-window", limit: 5, windowMs: 2_419_200_000, w: 2_678_400 }, [
-    { remaining: 4, resetAfterMs: 1_000, t: 1 },
-  ]);
-  testTimes({ algorithm: "fixed-window", limit: 5, windowMs: 2_419_200_000, w: 2_419_200 }, [
-    { remaining: 4, resetAfterMs: 1_000, t: 1 },
-  ]);
-});
-
-describe("the time of a limit of 5 a minute that is exceeded", () => {
-  // If a decision has a time to retry, that is `t`. A soft limit has none, so it gets the reset.
-  const cases: readonly [
-    algorithm: AlgorithmName,
-    soft: boolean,
-    remaining: number,
-    resetAfterMs: number,
-    retryAfterMs: number,
-    t: number,
-  ][] = [
-    ["sliding-log", false, 0, 60_000, 7_000, 7],
-    ["sliding-log", false, 0, 60_000, 90_000, 90],
-    ["sliding-window", false, 0, 80_000, 77_000, 77],
-    ["sliding-window", false, 1, 80_000, 77_000, 77],
-    ["sliding-window", true, 0, 80_000, 0, 80],
-    ["token-bucket", false, 0, 120_000, 70_000, 70],
-  ];
-  for (const [algorithm, soft, remaining, resetAfterMs, retryAfterMs, t] of cases) {
-    it(`${algorithm}, ${remaining} left, reset in ${resetAfterMs} ms, retry in ${retryAfterMs} ms: t=${t}`, () => {
-      const allowed = retryAfterMs === 0;
-      const numbers = { limit: 5, remaining, resetAfterMs, allowed, retryAfterMs };
-      const description = policyWith({ algorithm, soft, limit: 5, windowMs: 60_000 });
-      const headers = rateLimitHeaders(decisionOf(numbers), description);
-      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: remaining, t });
-    });
-  }
 });
 
 describe("retryHeaders", () => {
