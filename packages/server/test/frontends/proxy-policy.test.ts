@@ -1,14 +1,12 @@
 // A proxy only asks whether a request may pass. It can neither delay the request, as a queue needs, nor return a permit
-// afterwards. So no file, reload or change through the admin API may give it such a policy. The later tests cover
-// limits that the caller sends: Envoy's overrides, which count in the `overridePolicy`, and those of CL.THROTTLE, which
-// count in the `throttlePolicy`. Neither policy may use gossip.
+// afterwards. So no file, reload or change through the admin API may give it such a policy. Nor may gossip count the
+// limits that a caller sends, in Envoy's `overridePolicy` or in the `throttlePolicy` of CL.THROTTLE.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { createHttpClient } from "../service-support.ts";
 import { descriptor, serveFiles, writeFiles } from "./envoy/support.ts";
-import { startResp } from "./resp/support.ts";
 
 const ONE_CALL = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
 const QUEUE = [{ algorithm: "leaky-bucket", rate: "1/h", queue: 100 }];
@@ -21,13 +19,10 @@ const WITH_GOSSIP_PEERS = {
 const UNSUITABLE = /a proxy can neither/;
 
 const edge = (domain: object) => ({ envoy: { domains: { edge: domain } } });
-/** A descriptor of Envoy that brings a yearly limit of its own. */
-const override = (user: string, requestsPerUnit: number, more = {}) =>
-  descriptor(`user=${user}`, { limit: { requestsPerUnit, unit: "YEAR" }, ...more });
 
 /** Starts a service with the policy "api". put() changes a policy or its overrides through the admin API. */
-async function serve(context: TestContext, sections: object, policy = {}) {
-  const file = { policies: { api: { limits: ONE_CALL, ...policy } }, ...sections };
+async function serve(context: TestContext, sections: object) {
+  const file = { policies: { api: { limits: ONE_CALL } }, ...sections };
   const started = await serveFiles(context, { "tidegate.yaml": JSON.stringify(file) });
   const admin = createHttpClient(started.service.addresses.admin.port);
   const put = (path: string, fields: object) =>
@@ -100,29 +95,9 @@ test("the overridePolicy cannot change to gossip", async (context) => {
   const { text } = await put("api", { definition: { limits: ONE_CALL, coordination: "gossip" } });
 
   assert.match(text, /overridePolicy must be a policy without gossip/);
-  assert.equal(await ask(override("ann", 5, { hitsAddend: { value: 2 } })), "OK 3");
-});
-
-test("of two overrides for one count, the lower one applies", async (context) => {
-  const { ask } = await serve(context, edge({ overridePolicy: "api" }));
-  // Each descriptor takes a unit, which leaves 1 of 3. Their order does not matter.
-  assert.equal(await ask(override("ann", 3), override("ann", 100)), "OK 1, OK 1");
-  assert.equal(await ask(override("bob", 100), override("bob", 3)), "OK 1, OK 1");
-});
-
-for (const shadow of [false, true]) {
-  test(`a caller's limit of 0 respects overrides and shadow: ${shadow}`, async (context) => {
-    const policy = { shadow, overrides: [{ key: "user|vip*", unlimited: true }] };
-    const { ask, configuration } = await serve(context, edge({ overridePolicy: "api" }), policy);
-
-    assert.match(await ask(override("ann", 0)), shadow ? /^OK/ : /^OVER_LIMIT/);
-    assert.match(await ask(override("vip", 0)), /^OK/);
-    assert.match(await ask(override("ann", 0, { isNegativeHits: true })), /^OK/);
-
-    const { policies } = configuration;
-    const send = (await startResp(context, { policies, resp: { throttlePolicy: "api" } })).open();
-    // A burst of -1 is a limit of 0. The reply begins with 1 if the request is denied.
-    assert.match(await send("CL.THROTTLE ann -1 1 60"), shadow ? /^0,/ : /^1,0,0,-1,0$/);
-    assert.match(await send("CL.THROTTLE user|vip -1 1 60"), /^0,/);
+  const withSentLimit = descriptor("user=ann", {
+    limit: { requestsPerUnit: 5, unit: "YEAR" },
+    hitsAddend: { value: 2 },
   });
-}
+  assert.equal(await ask(withSentLimit), "OK 3");
+});

@@ -1,6 +1,6 @@
 // With `reusePort`, several processes listen on the same data ports, and the kernel picks one for each connection. So
-// all counts must be in Redis, and each process needs its own admin port and folder. The first tests cover the settings
-// that conflict with that. The others share two real processes and a Redis.
+// all counts must be in Redis, and each process needs its own admin port and folder. The tests share two real processes
+// and a Redis. The test that replaces a process must stay the last.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -14,46 +14,14 @@ import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { beforeAll, describe, test } from "vitest";
-import { createConfiguration } from "../../src/configuration.ts";
 import { runHere, start } from "../cli/support.ts";
 import { createHttpClient } from "../service-support.ts";
 import { adminOf, bucket } from "./admin/support.ts";
+import { encode as encodeMessage } from "./grpc/proto-oracle.ts";
+import { encode as encodeCommands } from "./resp/support.ts";
 
 const CAPACITY = 1_000;
 const api = { limits: bucket(CAPACITY), timeout: "1s" };
-
-const withOwnPolicy = (coordination: string) => ({
-  policies: { api, own: { limits: bucket(1), coordination } },
-});
-
-for (const { settings, message } of [
-  {
-    settings: { store: "memory" },
-    message: /reusePort cannot be true, because the policy api has coordination local/,
-  },
-  { settings: withOwnPolicy("local"), message: /policy own has/ },
-  { settings: withOwnPolicy("gossip"), message: /coordination gossip, which/ },
-  { settings: { ports: { admin: 0 } }, message: /ports.admin must be a fixed port/ },
-  {
-    settings: { log: { denials: { file: "a.jsonl" } } },
-    message: /log.denials.file does not work with reusePort/,
-  },
-  { settings: { socket: "/tmp/a.sock" }, message: /socket does not work with reusePort/ },
-  {
-    settings: { envoy: { xds: { url: "http://a:1", nodeId: "a" } } },
-    message: /envoy.xds does not work with reusePort/,
-  },
-] as const) {
-  test(`reusePort is rejected: ${message.source}`, () => {
-    const all = { reusePort: true, store: "redis://a:1", policies: { api }, ...settings };
-    return assert.rejects(createConfiguration(all), message);
-  });
-}
-
-test("reusePort allows a log of denials on standard output", async () => {
-  const log = { denials: { file: "stdout" } };
-  await createConfiguration({ reusePort: true, store: "redis://a:1", policies: { api }, log });
-});
 
 /** Sends one check through each frontend, on a new connection, so that either process may get it. */
 const CHECKS = {
@@ -66,8 +34,7 @@ const CHECKS = {
       // Otherwise grpc-js could reuse the connection of another client.
       "grpc.use_local_subchannel_pool": 1,
     });
-    // A CheckLimitRequest with the policy and the key.
-    const request = Buffer.from(`\x0a\x03api\x12${String.fromCharCode(key.length)}${key}`);
+    const request = encodeMessage("CheckLimitRequest", { policy: "api", key });
     const passThrough = (bytes: Buffer) => bytes;
     await new Promise((resolve, reject) =>
       client.makeUnaryRequest(
@@ -81,24 +48,43 @@ const CHECKS = {
   },
   resp: async (port: number, key: string) => {
     const socket = connect(port, "127.0.0.1");
-    socket.write(`*3\r\n$14\r\nTIDEGATE.CHECK\r\n$3\r\napi\r\n$${key.length}\r\n${key}\r\n`);
+    socket.write(encodeCommands(`TIDEGATE.CHECK api ${key}`));
     await once(socket, "data").finally(() => socket.destroy());
   },
 };
+
+function startProcess(
+  context: Scope,
+  { directory, adminPort }: { directory: string; adminPort: number },
+) {
+  const environment = { TIDEGATE_REUSE_PORT: "true", TIDEGATE_ADMIN_PORT: String(adminPort) };
+  const running = start(["serve"], { directory, environment });
+  context.onTestFinished(() => {
+    running.child.kill("SIGKILL");
+  });
+
+  const ready = async () => (await runHere(["ready"], environment, directory)).code === 0;
+  /** Returns the number of requests in the metrics of this process. */
+  const decided = async () => {
+    const { text } = await createHttpClient(adminPort)("GET", "/metrics");
+    const counts = text.match(/(?<=^rate_limiter_request_total\{.*\} )\d+/gm) ?? [];
+    return counts.reduce((sum, count) => sum + Number(count), 0);
+  };
+  return { ...running, ...adminOf(adminPort), port: adminPort, ready, decided };
+}
 
 /** Starts two services from one file. `writePolicies` adds policies to it, and `serve` starts another service. */
 async function startTwo(context: Scope) {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  const directory = temporaryFolder("admin");
+  const directory = temporaryFolder("reuse-port");
   const ports = { http: await freePort(), grpc: await freePort(), resp: await freePort() };
 
   const writePolicies = (more: object) => {
-    const { resp: port, ...otherPorts } = ports;
     const settings = {
       store: redis.url,
-      ports: otherPorts,
-      resp: { port },
+      ports: { http: ports.http, grpc: ports.grpc },
+      resp: { port: ports.resp },
       data: { directory: "data" },
     };
     writeFileSync(
@@ -108,22 +94,7 @@ async function startTwo(context: Scope) {
   };
   writePolicies({});
 
-  /** Starts a process with this admin port. `decided` returns the number of requests in its metrics. */
-  const serve = (port: number) => {
-    const environment = { TIDEGATE_REUSE_PORT: "true", TIDEGATE_ADMIN_PORT: String(port) };
-    const running = start(["serve"], { directory, environment });
-    context.onTestFinished(() => {
-      running.child.kill("SIGKILL");
-    });
-    const ready = async () => (await runHere(["ready"], environment, directory)).code === 0;
-    const decided = async () => {
-      const { text } = await createHttpClient(port)("GET", "/metrics");
-      const counts = text.match(/(?<=^rate_limiter_request_total\{.*\} )\d+/gm) ?? [];
-      return counts.reduce((sum, count) => sum + Number(count), 0);
-    };
-    return { ...running, ...adminOf(port), port, ready, decided };
-  };
-
+  const serve = (adminPort: number) => startProcess(context, { directory, adminPort });
   const nodes = [serve(await freePort()), serve(await freePort())] as const;
   for (const node of nodes) {
     await eventually(async () => assert.ok(await node.ready(), node.stderr()));

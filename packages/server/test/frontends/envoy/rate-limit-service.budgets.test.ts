@@ -7,19 +7,20 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
 import { createHttpClient } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
+import { limitsOf } from "./edge-service.ts";
 import { descriptor, requestOf, serveFiles } from "./support.ts";
 
 /** A limit whose window is so long that it does not end during a test. */
-const limit = (count: number, years = 100) =>
+const rateLimit = (count: number, { years = 100 } = {}) =>
   `rate_limit: { unit: year, unit_multiplier: ${years}, requests_per_unit: ${count} }`;
 const RULES = `
 domain: edge
 descriptors:
-  - { key: tenant, ${limit(1_000)} }
-  - { key: calls, ${limit(100)} }
-  - { key: short, ${limit(1, 90)} }
-  - { key: trial, shadow_mode: true, ${limit(1_000)} }
-  - { key: closed, shadow_mode: true, ${limit(0)} }
+  - { key: tenant, ${rateLimit(1_000)} }
+  - { key: calls, ${rateLimit(100)} }
+  - { key: short, ${rateLimit(1, { years: 90 })} }
+  - { key: trial, shadow_mode: true, ${rateLimit(1_000)} }
+  - { key: closed, shadow_mode: true, ${rateLimit(0)} }
 `;
 
 /** A limit that Envoy takes from metadata, and sends with a descriptor. */
@@ -37,12 +38,24 @@ function costing(entries: string, cost: number, { limit, years = 100 }: SentLimi
   return descriptor(entries, { hitsAddend, limit: sent });
 }
 
-async function serve(context: TestContext, settings = "envoy: { files: edge.yaml }") {
-  const served = await serveFiles(context, { "tidegate.yaml": settings, "edge.yaml": RULES });
+/** Starts a service with its own policies and rules, instead of RULES. */
+function servePolicies(
+  context: TestContext,
+  { policies, rules }: { policies: object; rules: object[] },
+) {
+  const file = { policies, envoy: { domains: { edge: { descriptors: rules } } } };
+  return serveFiles(context, { "tidegate.yaml": JSON.stringify(file) });
+}
+
+async function serve(context: TestContext) {
+  const served = await serveFiles(context, {
+    "tidegate.yaml": "envoy: { files: edge.yaml }",
+    "edge.yaml": RULES,
+  });
   const admin = createHttpClient(served.service.addresses.admin.port);
 
   /** Adds up the series of a metric that have this text in their labels. */
-  const sumMetric = async (name: string, label: string) =>
+  const sumMetric = async (name: string, label = "") =>
     [...readSeries((await admin("GET", "/metrics")).text)]
       .filter(([series]) => series.startsWith(`rate_limiter_${name}{`) && series.includes(label))
       .reduce((total, [, value]) => total + value, 0);
@@ -68,13 +81,13 @@ test("a limit that Envoy has sent does not outlive its metadata", async (context
 });
 
 test("a cost of 0 takes the limits of its rule, not the plan of the last charge", async (context) => {
-  const upTo = (count: number) => `[{ algorithm: fixed-window, limit: ${count}, window: 36500d }]`;
-  const rules = "{ key: plain, policy: api }, { key: small, policy: api, plan: small }";
-  const { ask } = await serve(
-    context,
-    `policies: { api: { limits: ${upTo(10)}, plans: { small: ${upTo(2)} } } }
-envoy: { domains: { edge: { descriptors: [${rules}] } } }`,
-  );
+  const { ask } = await servePolicies(context, {
+    policies: { api: { limits: limitsOf(10), plans: { small: limitsOf(2) } } },
+    rules: [
+      { key: "plain", policy: "api" },
+      { key: "small", policy: "api", plan: "small" },
+    ],
+  });
 
   // Both rules share the count. These 2 units use up the plan, and leave 8 of the policy's 10.
   await ask(costing("small=a", 2));
@@ -110,22 +123,30 @@ test("without a cost of 0, a named cost is a request", async (context) => {
   assert.deepEqual(await countRequests(), { allowed: 2, denied: 1 });
 });
 
-test("no charge is lost", async (context) => {
-  const { ask, admin } = await serve(context);
+test("a charge far beyond the limit counts in full", async (context) => {
+  const { ask } = await serve(context);
 
-  // A charge far beyond the limit.
   await ask(costing("tenant=far", 5_000));
   assert.equal(await ask(costing("tenant=far", 0, { limit: 6_000 })), "OK 1000");
+});
 
-  // A charge under a limit of 0.
+test("a charge under a limit of 0 counts", async (context) => {
+  const { ask } = await serve(context);
+
   assert.equal(await ask(costing("tenant=zero", 300, { limit: 0 })), "OVER_LIMIT 0");
   assert.equal(await ask(costing("tenant=zero", 0)), "OK 700");
+});
 
-  // A charge beside another one that is denied.
+test("a charge counts beside another one that is denied", async (context) => {
+  const { ask } = await serve(context);
+
   await ask(costing("tenant=beside", 2_000), costing("calls=beside", 1));
   assert.equal(await ask(costing("calls=beside", 0)), "OK 99");
+});
 
-  // A charge of a blocked key.
+test("a charge of a blocked key counts", async (context) => {
+  const { ask, admin } = await serve(context);
+
   const overrides = "/admin/v1/policies/edge.tenant/overrides";
   await admin("PUT", overrides, { key: "bot", blocked: true, for: "1h", reason: "abuse" });
   assert.equal(await ask(costing("tenant=bot", 300)), "OVER_LIMIT 0");
@@ -154,18 +175,14 @@ test("a denied cost of 0 has the longest wait of all descriptors", async (contex
 });
 
 test("an unused window resets at its end, and a full bucket at once", async (context) => {
-  const limits = {
-    fixed: "{ algorithm: fixed-window, limit: 5, window: 36500d }",
-    calendar: "{ algorithm: calendar-window, limit: 5, per: year }",
-    bucket: "{ algorithm: token-bucket, capacity: 5, refill: 1/h }",
+  const policies = {
+    fixed: { limits: limitsOf(5) },
+    calendar: { limits: [{ algorithm: "calendar-window", limit: 5, per: "year" }] },
+    bucket: { limits: [{ algorithm: "token-bucket", capacity: 5, refill: "1/h" }] },
   };
-  const names = Object.keys(limits);
-  const policies = Object.entries(limits).map(([name, limit]) => `${name}: { limits: [${limit}] }`);
-  const rules = names.map((name) => `{ key: ${name}, policy: ${name} }`);
-  const { call } = await serve(
-    context,
-    `policies: { ${policies} }\nenvoy: { domains: { edge: { descriptors: [${rules}] } } }`,
-  );
+  const names = Object.keys(policies);
+  const rules = names.map((name) => ({ key: name, policy: name }));
+  const { call } = await servePolicies(context, { policies, rules });
   const secondsUntilReset = async (cost: number) => {
     const { statuses } = await call(requestOf(...names.map((name) => costing(`${name}=a`, cost))));
     const [fixed, calendar, bucket] = statuses.map(
@@ -184,11 +201,10 @@ test("an unused window resets at its end, and a full bucket at once", async (con
 });
 
 test("a denial with units left states its time to retry, not that of a full bucket", async (context) => {
-  const { call } = await serve(
-    context,
-    `policies: { api: { limits: [{ algorithm: token-bucket, capacity: 100, refill: 1/h }] } }
-envoy: { domains: { edge: { descriptors: [{ key: api, policy: api }] } } }`,
-  );
+  const { call } = await servePolicies(context, {
+    policies: { api: { limits: [{ algorithm: "token-bucket", capacity: 100, refill: "1/h" }] } },
+    rules: [{ key: "api", policy: "api" }],
+  });
   await call(requestOf(costing("api=a", 95)));
 
   const [status] = (await call(requestOf(costing("api=a", 10)))).statuses;
@@ -197,26 +213,34 @@ envoy: { domains: { edge: { descriptors: [{ key: api, policy: api }] } } }`,
   assert.equal(Math.round(status!.durationUntilReset!.seconds! / 3_600), 5);
 });
 
-test("shadow mode never denies, and reports the requests that would be denied", async (context) => {
-  const { ask, sumMetric, countRequests } = await serve(context);
-  const wouldDeny = () => sumMetric("shadow_denied_total", "");
-  const cases = [
-    { entries: "trial=plain", sent: {} },
-    { entries: "trial=same", sent: { limit: 700 } },
-    { entries: "trial=other", sent: { limit: 700, years: 99 } },
-    { entries: "closed=a", sent: { limit: 700 } },
-  ];
+for (const { situation, entries, sent } of [
+  { situation: "the limit of its rule", entries: "trial=a", sent: {} },
+  { situation: "a sent limit", entries: "trial=a", sent: { limit: 700 } },
+  {
+    situation: "a sent limit with another window",
+    entries: "trial=a",
+    sent: { limit: 700, years: 99 },
+  },
+  { situation: "a sent limit in place of 0", entries: "closed=a", sent: { limit: 700 } },
+]) {
+  test(`shadow mode only reports the requests that exceed ${situation}`, async (context) => {
+    const { ask, sumMetric, countRequests } = await serve(context);
 
-  for (const [index, { entries, sent }] of cases.entries()) {
     // Four requests with charges between them. The last two find 1,200 or more used, which exceeds each limit.
     for (const cost of [0, 600, 0, 600, 0, 600, 0]) {
       assert.match(await ask(costing(entries, cost, sent)), /^OK/);
     }
-    assert.equal(await wouldDeny(), 2 * (index + 1), entries);
-  }
 
-  // A sent limit of 0 adds one request that would be denied.
+    assert.equal(await sumMetric("shadow_denied_total"), 2);
+    assert.deepEqual(await countRequests(), { allowed: 4, denied: 0 });
+  });
+}
+
+test("shadow mode only reports a request under a sent limit of 0", async (context) => {
+  const { ask, sumMetric, countRequests } = await serve(context);
+
   assert.equal(await ask(costing("trial=zero", 0, { limit: 0 }), "calls=a"), "OK 0, OK 99");
-  assert.equal(await wouldDeny(), 2 * cases.length + 1);
-  assert.deepEqual(await countRequests(), { allowed: 4 * cases.length + 1, denied: 0 });
+
+  assert.equal(await sumMetric("shadow_denied_total"), 1);
+  assert.deepEqual(await countRequests(), { allowed: 1, denied: 0 });
 });

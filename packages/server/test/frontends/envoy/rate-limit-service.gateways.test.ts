@@ -18,31 +18,47 @@ const serve = (t: TestContext, domain: string, limits = centuryLimit(BUDGET_TOKE
     "tidegate.yaml": `policies: { api: { limits: [${limits}] } }\nenvoy: { domains: { edge: { ${domain} } } }`,
   });
 
-test("a descriptor without a rule is named by its keys, and a flood of them is not", async (t) => {
+/** Sends descriptors that match no rule, all with the value "secret". Returns what the service reports about them. */
+async function reportsAfterMisses(t: TestContext) {
   const rules =
     "descriptors: [{ key: path, value: /a, policy: api }, { key: x-user-id, policy: api }]";
   const { ask, service, log } = await serve(t, rules);
 
-  // A key in the wrong case, a key too many, and a known key with another value. Each comes twice, but is named once.
-  for (const entries of ["X-User-ID=secret", "x-user-id=secret plan=secret", "path=secret"]) {
-    await ask(entries, entries);
-  }
-  // The flood: 200 different long keys.
-  await ask(...Array.from({ length: 200 }, (_, index) => `${index}${"k".repeat(200)}=secret`));
+  const wrongCase = "X-User-ID=secret";
+  const extraKey = "x-user-id=secret plan=secret";
+  const otherValue = "path=secret";
+  for (const entries of [wrongCase, extraKey, otherValue]) await ask(entries, entries);
+
+  const flood = Array.from({ length: 200 }, (_, index) => `${index}${"k".repeat(200)}=secret`);
+  await ask(...flood);
 
   const { problems } = (await adminOf(service.addresses.admin.port).status()).nodes[0]!;
+  return { problems, logged: JSON.stringify(log.lines) };
+}
+
+test("a descriptor with unknown keys is reported once, with the keys that a rule has", async (t) => {
+  const [wrongCase, extraKey] = (await reportsAfterMisses(t)).problems;
+
   assert.match(
-    problems[0]!,
+    wrongCase!,
     /keys \["X-User-ID"\] matches no rule of the domain "edge".*has the keys \["x-user-id"\]/,
   );
-  assert.match(problems[1]!, /keys \["x-user-id", "plan"\].*has the keys \["x-user-id"\]/);
+  assert.match(extraKey!, /keys \["x-user-id", "plan"\].*has the keys \["x-user-id"\]/);
+});
 
-  // Unknown keys become problems, five at most. The log has those five, and a line for the unknown value of `path`.
-  const logged = JSON.stringify(log.lines);
-  assert.equal(problems.length, 5, "the most descriptors that are named");
-  assert.equal(logged.match(/matches no rule/g)!.length, 6);
+test("at most five descriptors with unknown keys are reported, and an unknown value is only logged", async (t) => {
+  const { problems, logged } = await reportsAfterMisses(t);
+
+  assert.equal(problems.length, 5);
+  assert.equal(logged.match(/matches no rule/g)!.length, problems.length + 1);
   assert.match(logged, /path\W+ are for other values/);
-  assert.doesNotMatch(logged + problems, /secret/);
+});
+
+test("no report about a descriptor has its values", async (t) => {
+  const { problems, logged } = await reportsAfterMisses(t);
+
+  assert.doesNotMatch(logged, /secret/);
+  assert.doesNotMatch(problems.join(), /secret/);
 });
 
 test("a rule that mixes requests and tokens gets a warning if costs may come after the response", async (t) => {
@@ -58,37 +74,38 @@ test("a rule that mixes requests and tokens gets a warning if costs may come aft
   }
 });
 
-// Each mode gets ten requests. All prompts but the first are small, and all answers are large.
+// In each mode, all prompts but the first are small, and all answers are large.
+const REQUESTS = 10;
 const SMALL_PROMPT_TOKENS = 100;
 const ANSWER_TOKENS = 6_000;
 
 // With `tokenize`, the gateway sends the tokens of the prompt before a request. It sends the rest after the response.
 const MODES = [
   {
-    mode: "its default mode serves one request beyond the budget at most",
+    title: "its default mode serves one request beyond the budget at most",
     tokenize: false,
     chargeDenied: true,
     firstPrompt: SMALL_PROMPT_TOKENS,
-    servedTokens: 12_200, // Two requests of 6,100.
+    servedTokens: 2 * (SMALL_PROMPT_TOKENS + ANSWER_TOKENS),
   },
   {
-    mode: "with tokenize and chargeDenied, a denied prompt ends the budget",
+    title: "with tokenize and chargeDenied, a denied prompt ends the budget",
     tokenize: true,
     chargeDenied: true,
     firstPrompt: 12_000,
     servedTokens: 0,
   },
   {
-    mode: "with tokenize alone, large answers are free",
+    title: "with tokenize alone, large answers are free",
     tokenize: true,
     chargeDenied: false,
     firstPrompt: SMALL_PROMPT_TOKENS,
-    servedTokens: 61_000, // All ten requests.
+    servedTokens: REQUESTS * (SMALL_PROMPT_TOKENS + ANSWER_TOKENS),
   },
 ];
 
-for (const { mode, tokenize, chargeDenied, firstPrompt, servedTokens } of MODES) {
-  test(`agentgateway: ${mode}`, async (t) => {
+for (const { title, tokenize, chargeDenied, firstPrompt, servedTokens } of MODES) {
+  test(`agentgateway: ${title}`, async (t) => {
     const { ask } = await serve(
       t,
       `chargeDenied: ${chargeDenied}, descriptors: [{ key: user, policy: api }]`,
@@ -96,7 +113,7 @@ for (const { mode, tokenize, chargeDenied, firstPrompt, servedTokens } of MODES)
     const send = (cost: number) => ask(descriptor("user=ann", { hitsAddend: { value: cost } }));
 
     let tokens = 0;
-    for (const prompt of [firstPrompt, ...Array(9).fill(SMALL_PROMPT_TOKENS)]) {
+    for (const prompt of [firstPrompt, ...Array(REQUESTS - 1).fill(SMALL_PROMPT_TOKENS)]) {
       const estimate = tokenize ? prompt : 0;
       const answer = await send(estimate);
       if (!answer.startsWith("OK")) continue;

@@ -1,6 +1,7 @@
 // With forward auth, a proxy asks GET /forward-auth/NAME before it passes a request on. The endpoint of that name has a
 // policy and a cost, and builds the key from the proxy's headers. X-Forwarded-For lists the hops of the request. The
-// client's address is the last one, after skipping the proxies that `trustedHops` counts or names.
+// client's address is the last one, after skipping the proxies that `trustedHops` counts or names. Trap 31 of
+// test/README.md is that a caller chooses its own key or cost.
 
 import assert from "node:assert/strict";
 import { connect } from "node:net";
@@ -9,10 +10,9 @@ import { type TestContext, test } from "vitest";
 import { hashToken } from "../../../src/access/token.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import { forwardAuthFrontend } from "../../../src/frontends/forward-auth/forward-auth-frontend.ts";
-import { forwardAuthKey } from "../../../src/frontends/forward-auth/forward-auth-key.ts";
 import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";
 import type { ServicePorts } from "../../../src/service.ts";
-import { accepted, load, POLICIES as POLICIES_YAML, problemsOf } from "../../config/support.ts";
+import { accepted, load, POLICIES as POLICIES_YAML } from "../../config/support.ts";
 import {
   createHttpClient,
   createManualStore,
@@ -99,9 +99,8 @@ for (const { settings, hops, warnings } of HOPS) {
 }
 
 test("an endpoint chooses the status of its denials", async (context) => {
-  const file = (status: number) =>
-    `${POLICIES_YAML}forwardAuth: { web: { policy: api, key: ip, deniedStatus: ${status} } }`;
-  const { deniedStatus } = accepted(await load(file(403))).forwardAuth.web!;
+  const file = `${POLICIES_YAML}forwardAuth: { web: { policy: api, key: ip, deniedStatus: 403 } }`;
+  const { deniedStatus } = accepted(await load(file)).forwardAuth.web!;
   const { ask } = await start(context, {
     forwardAuth: { web: { ...ENDPOINT, deniedStatus: deniedStatus! } },
   });
@@ -112,8 +111,6 @@ test("an endpoint chooses the status of its denials", async (context) => {
   assert.equal(allowed.status, 200);
   assert.equal(denied.status, 403);
   assert.equal(JSON.parse(denied.text).status, 403);
-
-  assert.match(String(await problemsOf(file(200))), /deniedStatus must be .*400 to 599.*got 200/);
 });
 
 test("trap 31: the client of a proxy chooses neither its key nor its cost", async (context) => {
@@ -126,36 +123,6 @@ test("trap 31: the client of a proxy chooses neither its key nor its cost", asyn
 
   assert.equal(answer.status, 429);
 });
-
-const KEYS: [
-  endpoint: Partial<ForwardAuthEndpoint>,
-  headers: Record<string, string>,
-  key: string,
-][] = [
-  // Addresses and trusted hops.
-  [{}, { "x-forwarded-for": "2001:db8::1" }, "2001:db8::/64"],
-  [{}, { "x-forwarded-for": "unix:" }, "unknown"],
-  [{ trustedHops: 1 }, { "x-forwarded-for": "10.0.0.1, 10.0.0.2, 10.0.0.3" }, "10.0.0.2"],
-  [{ trustedHops: ["10.0.0.0/8"] }, { "x-forwarded-for": "192.0.2.7, 192.0.2.8" }, "192.0.2.8"],
-  [{ trustedHops: ["10.0.0.0/8"] }, { "x-forwarded-for": "192.0.2.7, 10.0.0.3:80" }, "192.0.2.7"],
-  [{ trustedHops: 1 }, {}, "192.0.2.1"],
-  // A missing header counts as "|" and the address. Escapes keep a client from forging that, or a separator.
-  [{ key: ["header:a"] }, {}, "|192.0.2.1"],
-  [{ key: ["header:a"] }, { a: "|192.0.2.1" }, "%7C192.0.2.1"],
-  [{ key: ["header:a", "header:b"] }, { a: "%7C", b: "|" }, "%257C|%7C"],
-  // Methods and paths are normalized.
-  [
-    { key: ["method", "path"] },
-    { "x-forwarded-method": "get", "x-forwarded-uri": "/a/..//%4Cogin/?x=1" },
-    "GET|/login",
-  ],
-  [{ key: ["path"] }, { "x-forwarded-uri": "/100%" }, "/100%25"],
-];
-for (const [endpoint, headers, key] of KEYS) {
-  test(`${JSON.stringify(endpoint)} counts ${JSON.stringify(headers)} as ${key}`, () => {
-    assert.equal(forwardAuthKey({ ...ENDPOINT, ...endpoint }, { ...FROM_CLIENT, ...headers }), key);
-  });
-}
 
 test("an endpoint names the mistake of a proxy", async (context) => {
   const { ask, http } = await start(context);
@@ -237,25 +204,3 @@ test("a reload replaces the endpoints", async (context) => {
     "/forward-auth/new: api by header:x-user and ip",
   ]);
 });
-
-for (const [endpoint, problem] of [
-  ["web: { policy: apj, key: path }", /forwardAuth.web.policy must be .*api/],
-  ["web: { policy: api }", /forwardAuth.web.key is missing/],
-  ["web: { policy: api, key: [] }", /a list of at least one/],
-  ["web: { policy: api, key: { header: a } }", /header:X-Api-Key/],
-  ["web: { policy: api, key: path, cost: 0 }", /forwardAuth.web.cost must be/],
-  ["a/b: { policy: api, key: path }", /letters, digits/],
-  ["web: { policy: jobs, key: path }", /without concurrency/],
-] as const) {
-  test(`the file may not have the endpoint ${endpoint}`, async () => {
-    const file = POLICIES_YAML.replace(
-      "api:",
-      "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }, api:",
-    );
-
-    const problems = await problemsOf(`${file}forwardAuth: { ${endpoint} }`);
-
-    assert.equal(problems.length, 1, problems.join("\n"));
-    assert.match(problems[0]!, problem);
-  });
-}

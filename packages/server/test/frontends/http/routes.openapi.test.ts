@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import { MAX_LIST_REQUESTS } from "tidegate/internal/options";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import { MAX_BATCH } from "../../../src/calls/requests.ts";
 import { ALL_PERMISSIONS, startFrontends } from "../../frontend-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";
@@ -21,24 +21,19 @@ const openApi: OpenApi = JSON.parse(document);
 const ajv = new Ajv2020({ strict: false, allErrors: true });
 ajv.addSchema(openApi, "document");
 
-/** Asserts that a value fits the schema at a reference such as "#/components/schemas/CheckRequest". */
-function assertValid(reference: string, value: unknown, what: string): void {
-  const validate: ValidateFunction = ajv.getSchema(`document${reference}`)!;
-  assert.ok(validate(value), `${what}: ${JSON.stringify(validate.errors)}`);
-}
-
 interface Content {
   readonly schema: { readonly $ref?: string };
   readonly example?: unknown;
   readonly examples?: Record<string, { value: unknown }>;
 }
-type Response = { readonly $ref?: string; readonly content?: Record<string, Content> };
-type Operation = { readonly responses: Record<string, Response>; readonly requestBody?: Response };
+/** A request or a response: a reference to one, or its content by media type. */
+type Body = { readonly $ref?: string; readonly content?: Record<string, Content> };
+type Operation = { readonly responses: Record<string, Body>; readonly requestBody?: Body };
 
 interface OpenApi {
   readonly paths: Record<string, Record<string, Operation>>;
   readonly components: {
-    readonly responses: Record<string, Response>;
+    readonly responses: Record<string, Body>;
     readonly schemas: Record<string, { properties: Record<string, { maxItems?: number }> }>;
   };
 }
@@ -48,6 +43,41 @@ const operations = Object.entries(openApi.paths).flatMap(([path, methods]) => {
     return { path, method, operation };
   });
 });
+
+const ROUTE_COUNT = 16;
+const MIN_EXAMPLES = 21;
+
+/** Asserts that a value fits the schema at a reference such as "#/components/schemas/CheckRequest". */
+function assertValid(reference: string, value: unknown, what: string): void {
+  const validate: ValidateFunction = ajv.getSchema(`document${reference}`)!;
+  assert.ok(validate(value), `${what}: ${JSON.stringify(validate.errors)}`);
+}
+
+/** Asserts that the document has this status and content type for the route, and that the body fits its schema. */
+function assertDocumented(method: string, path: string, answer: HttpAnswer): void {
+  const what = `${method} ${path} ${answer.status}`;
+  const documented = operations.find((operation) => {
+    return operation.path === path.split("?")[0] && operation.method === method.toLowerCase();
+  });
+
+  let response: Body | undefined = documented?.operation.responses[answer.status];
+  if (response?.$ref !== undefined) response = resolve(response.$ref.slice(1)) as Body;
+
+  const type = String(answer.headers["content-type"]).split(";")[0]!;
+  const content = response?.content?.[type];
+  assert.ok(content, what);
+  if (content.schema.$ref !== undefined) {
+    assertValid(content.schema.$ref, answer.json, what);
+  }
+}
+
+/** Returns the part of the document at a JSON pointer. */
+function resolve(pointer: string): unknown {
+  return pointer
+    .split("/")
+    .slice(1)
+    .reduce<unknown>((value, name) => (value as Record<string, unknown>)?.[name], openApi);
+}
 
 test("the service has each route of the document, with its method", async (context) => {
   const { http } = await startFrontends(context);
@@ -59,7 +89,7 @@ test("the service has each route of the document, with its method", async (conte
     assert.equal(headers.allow, method === "get" ? "GET, HEAD" : "POST", path);
   }
 
-  assert.equal(operations.length, 16);
+  assert.equal(operations.length, ROUTE_COUNT);
 });
 
 test("the document has the limits of the service", () => {
@@ -70,10 +100,12 @@ test("the document has the limits of the service", () => {
   assert.equal(maxRequestsOf("CheckRequest"), MAX_LIST_REQUESTS);
 });
 
-test("every reference resolves, and every example matches its schema", () => {
+test("every reference resolves", () => {
   const references = JSON.stringify(openApi).matchAll(/"\$ref":"#([^"]+)"/g);
   for (const [, pointer] of references) assert.ok(resolve(pointer!), pointer);
+});
 
+test("every example matches its schema", () => {
   let examples = 0;
   const checkExamples = (content: Record<string, Content> = {}) => {
     for (const { schema, example, examples: named = {} } of Object.values(content)) {
@@ -94,7 +126,7 @@ test("every reference resolves, and every example matches its schema", () => {
     checkExamples(response.content);
   }
 
-  assert.ok(examples > 20);
+  assert.ok(examples >= MIN_EXAMPLES);
 });
 
 test("real responses match the schemas", async (context) => {
@@ -140,7 +172,8 @@ test("the readiness of a service with gossip matches its schema", async (context
   assertDocumented("GET", "/readyz", await http("GET", "/readyz"));
 });
 
-test("all calls match the schemas, allowed or denied", async (context) => {
+/** Starts the frontends with a fake limiter, and returns a valid request for each POST route that calls it. */
+async function startWithCalls(context: TestContext) {
   const { http, limiter, access } = await startFrontends(context);
   access.update(ALL_PERMISSIONS);
   const held = { key: "user:42", id: "i" };
@@ -168,9 +201,17 @@ test("all calls match the schemas, allowed or denied", async (context) => {
     }
   };
 
-  await assertAllMatch();
+  return { http, limiter, calls, assertAllMatch };
+}
 
-  // The fake limiter now gives each call its unfavourable result.
+test("all calls match the schemas if they are allowed", async (context) => {
+  const { assertAllMatch } = await startWithCalls(context);
+
+  await assertAllMatch();
+});
+
+test("all calls match the schemas if they are denied, pending or expired", async (context) => {
+  const { limiter, assertAllMatch } = await startWithCalls(context);
   const denied = decisionWith({ allowed: false, retryAfterMs: null });
   limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
   limiter.answers.set("refund", denied);
@@ -183,9 +224,13 @@ test("all calls match the schemas, allowed or denied", async (context) => {
   });
   limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
-  await assertAllMatch();
 
-  // The problems of invalid requests are documented too.
+  await assertAllMatch();
+});
+
+test("the problems of invalid requests match the schemas", async (context) => {
+  const { http, calls } = await startWithCalls(context);
+
   for (const [path] of calls) {
     assertDocumented("POST", path, await http("POST", path, { wrong: 1 }));
   }
@@ -197,29 +242,3 @@ test("the service serves this document", async (context) => {
   assert.equal(answer.headers["content-type"], "application/json; charset=utf-8");
   assert.equal(answer.text, document);
 });
-
-/** Asserts that the document has this status and content type for the route, and that the body fits its schema. */
-function assertDocumented(method: string, path: string, answer: HttpAnswer): void {
-  const what = `${method} ${path} ${answer.status}`;
-  const documented = operations.find((operation) => {
-    return operation.path === path.split("?")[0] && operation.method === method.toLowerCase();
-  });
-
-  let response: Response | undefined = documented?.operation.responses[answer.status];
-  if (response?.$ref !== undefined) response = resolve(response.$ref.slice(1)) as Response;
-
-  const type = String(answer.headers["content-type"]).split(";")[0]!;
-  const content = response?.content?.[type];
-  assert.ok(content, what);
-  if (content.schema.$ref !== undefined) {
-    assertValid(content.schema.$ref, answer.json, what);
-  }
-}
-
-/** Returns the part of the document at a JSON pointer. */
-function resolve(pointer: string): unknown {
-  return pointer
-    .split("/")
-    .slice(1)
-    .reduce<unknown>((value, name) => (value as Record<string, unknown>)?.[name], openApi);
-}

@@ -42,26 +42,53 @@ test("CL.THROTTLE does not reuse the period of the call before", async (context)
   assert.equal(await call("cl.throttle b 4 1 90"), "0,5,4,-1,90");
 });
 
-test("each command calls the limiter, or explains its mistake", async (context) => {
+test("a check replies with all fields of its decision", async (context) => {
+  const call = (await startResp(context)).open();
+
+  const reply = await call("TIDEGATE.CHECK api a");
+
+  assert.match(reply, /^1,100,99,0,\d+,0,local,api,0,0,0,0,-1$/);
+});
+
+test("a repeated id takes nothing, in either case of the keywords", async (context) => {
+  const call = (await startResp(context)).open();
+
+  assert.match(await call("TIDEGATE.CHECK api a 10 ID once"), /^1,100,90,/);
+  assert.match(await call("TIDEGATE.check api a 10 id once"), /^1,100,90,/);
+});
+
+test("a denial has a time to retry, or -1 if the cost never fits", async (context) => {
+  const call = (await startResp(context)).open();
+  await call("TIDEGATE.CHECK api a 10");
+
+  assert.match(await call("TIDEGATE.CHECK api a 91"), /^0,100,90,[1-9]/);
+  assert.match(await call("TIDEGATE.CHECK api a 101"), /^0,100,90,-1,/);
+});
+
+test("AND takes from all policies or from none, and replies with the tightest limit", async (context) => {
+  const call = (await startResp(context)).open();
+
+  assert.match(await call("TIDEGATE.CHECK api a 5 AND login a 3"), /^0,2,2,-1,.*short,/);
+  assert.match(await call("TIDEGATE.CHECK api a 5 and login a ID both"), /^1,2,1,/);
+  assert.match(await call("TIDEGATE.CHECK api a 5 AND login a ID both"), /^1,2,1,/);
+  assert.match(await call("TIDEGATE.PEEK api a"), /^1,100,95,/);
+});
+
+test("a refund returns units, and its duration is recorded", async (context) => {
   const { open, service } = await startResp(context);
   const call = open();
+  await call("TIDEGATE.CHECK api a 15");
 
-  // The counts carry over from row to row.
+  assert.match(await call("TIDEGATE.REFUND api a 5"), /^1,100,90,/);
+
+  const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+  assert.match(metrics.text, /_count\{transport="resp",method="TIDEGATE.REFUND"\} 1/);
+});
+
+test("an error explains the mistake of a command, or the permission that it lacks", async (context) => {
+  const call = (await startResp(context)).open();
+
   for (const [line, reply] of [
-    ["CHECK api a", /^1,100,99,0,\d+,0,local,api,0,0,0,0,-1$/],
-    // A repeated id takes nothing, in either case of the keywords.
-    ["CHECK api a 9 ID once", /^1,100,90,/],
-    ["check api a 9 id once", /^1,100,90,/],
-    // A cost that must wait, and one that never fits.
-    ["CHECK api a 91", /^0,100,90,[1-9]/],
-    ["CHECK api a 101", /^0,100,90,-1,/],
-    // AND takes from all policies or from none, and replies with the tightest limit.
-    ["CHECK api a 5 AND login a 3", /^0,2,2,-1,.*short,/],
-    ["CHECK api a 5 and login a ID both", /^1,2,1,/],
-    ["CHECK api a 5 AND login a ID both", /^1,2,1,/],
-    ["PEEK api a", /^1,100,85,/],
-    ["REFUND api a 5", /^1,100,90,/],
-    // Mistakes, and missing permissions.
     ["CHECK api", /ERR usage: TIDEGATE.CHECK policy key \[cost .* \[ID id\]/],
     ["CHECK api a 1 TTL 5", /ERR usage/],
     ["CHECK api a UNIT tokens", /ERR usage/],
@@ -78,9 +105,6 @@ test("each command calls the limiter, or explains its mistake", async (context) 
   }
 
   assert.match(await call("CL.THROTTLE a 1 1 1"), /is off; set resp.throttlePolicy/);
-
-  const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
-  assert.match(metrics.text, /_count\{transport="resp",method="TIDEGATE.REFUND"\} 1/);
 });
 
 test("HELLO returns a map in RESP3, and an array in RESP2", async (context) => {
@@ -108,7 +132,8 @@ test("commands need the permissions of a token, until it is revoked", async (con
     access: { callers: { shop } },
   });
 
-  assert.match(await open({ password: "secret" })("TIDEGATE.CHECK api a"), /^1,/);
+  const callWithToken = open({ password: "secret" });
+  assert.match(await callWithToken("TIDEGATE.CHECK api a"), /^1,/);
 
   const call = open();
   for (const [line, reply] of [

@@ -24,6 +24,17 @@ import {
 
 const TLS = new URL("../../../../../test/fixtures/tls/", import.meta.url);
 const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+/** The server checks its deadlines once in this time. */
+const TICK_MS = 1_000;
+const SHUTDOWN_GRACE_MS = 1_000;
+const PREFACE_TIMEOUT_MS = 10_000;
+const NO_FLAGS = 0;
+const CONNECTION_STREAM = 0;
+const UNCOMPRESSED = 0;
+
+const messageOnStream1 = (message: Buffer) =>
+  frame(FRAME.data, NO_FLAGS, 1, prefixedWith(UNCOMPRESSED, message));
 const passThrough = (bytes: Buffer) => bytes;
 
 test("grpc-js calls the server over TLS", async (context) => {
@@ -60,11 +71,11 @@ test("a drain answers the calls that are on their way, and then ends the connect
 
   const drained = server.drain(MINUTE_MS);
   await until(() => goAwayCode(client) === ERROR.none);
-  const ping = client.frames.find(({ type, flags }) => type === FRAME.ping && flags === 0);
+  const ping = client.frames.find(({ type, flags }) => type === FRAME.ping && flags === NO_FLAGS);
 
   // The client sent this call before it received GOAWAY.
   client.call(3, "/test/Echo");
-  client.socket.write(frame(FRAME.ping, FLAG.ack, 0, ping!.payload));
+  client.socket.write(frame(FRAME.ping, FLAG.ack, CONNECTION_STREAM, ping!.payload));
   const goAways = () => client.frames.filter(({ type }) => type === FRAME.goAway);
   await until(() => goAways().length === 2);
   assert.equal(answerOf(client, 3).status, STATUS.ok);
@@ -92,7 +103,7 @@ test("a connection ends after about a minute, when its last call is answered", a
   await until(() => answerOf(idle, 3).status === STATUS.ok);
   assert.equal(goAwayCode(idle), undefined);
 
-  timers.advance(30_000);
+  timers.advance(MINUTE_MS / 2);
   await until(() => idle.isClosed);
   await until(() => goAwayCode(busy) === ERROR.none);
   assert.equal(busy.isClosed, false);
@@ -121,28 +132,41 @@ test("a client that ignores GOAWAY is served for ten more seconds", async (conte
   assert.ok(client.isClosed);
 });
 
-for (const end of ["an hour", "a drain"]) {
-  test(`a stream outlasts the age of its connection, but not ${end}`, async (context) => {
-    const timers = createManualTimers();
-    const server = await startTestServer(context, { timers });
-    const client = await connectRaw(context, server.port);
-    const echo = async (text: string) => {
-      client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from(text))));
-      await until(() => client.frames.some(({ payload }) => payload.includes(text)));
-    };
-    client.socket.write(head(1, "/test/Stream"));
-    await echo("first");
+/** Opens a stream, and checks that it still works after almost an hour, long after its connection got GOAWAY. */
+async function openOldStream(context: TestContext) {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port);
+  const echo = async (text: string) => {
+    client.socket.write(messageOnStream1(Buffer.from(text)));
+    await until(() => client.frames.some(({ payload }) => payload.includes(text)));
+  };
+  client.socket.write(head(1, "/test/Stream"));
+  await echo("first");
 
-    timers.advance(59 * MINUTE_MS);
-    await until(() => goAwayCode(client) === ERROR.none);
-    await echo("second");
-
-    if (end === "a drain") await server.drain(MINUTE_MS);
-    else timers.advance(14 * MINUTE_MS);
-    await until(() => client.isClosed);
-    assert.equal(answerOf(client, 1).status, STATUS.unavailable);
-  });
+  timers.advance(HOUR_MS - MINUTE_MS);
+  await until(() => goAwayCode(client) === ERROR.none);
+  await echo("second");
+  return { timers, server, client };
 }
+
+test("a stream outlasts the age of its connection, but not an hour plus a fifth", async (context) => {
+  const { timers, client } = await openOldStream(context);
+
+  timers.advance(HOUR_MS / 5 + 2 * MINUTE_MS);
+
+  await until(() => client.isClosed);
+  assert.equal(answerOf(client, 1).status, STATUS.unavailable);
+});
+
+test("a stream outlasts the age of its connection, but not a drain", async (context) => {
+  const { server, client } = await openOldStream(context);
+
+  await server.drain(MINUTE_MS);
+
+  await until(() => client.isClosed);
+  assert.equal(answerOf(client, 1).status, STATUS.unavailable);
+});
 
 test("a drain does not wait for a request that does not arrive", async (context) => {
   const timers = createManualTimers();
@@ -154,7 +178,7 @@ test("a drain does not wait for a request that does not arrive", async (context)
   await until(() => answerOf(client, 3).status === STATUS.ok);
 
   const drained = server.drain(MINUTE_MS);
-  timers.advance(3_000);
+  timers.advance(SHUTDOWN_GRACE_MS + 2 * TICK_MS);
   await drained;
   await until(() => client.isClosed);
 });
@@ -171,7 +195,7 @@ test("a connection that sends nothing, or does not speak HTTP/2, ends", async (c
   // HTTP/1.1 is refused at once. The other two could still become HTTP/2's preface, and have 10 s for that.
   await until(() => ends.length === 1);
 
-  timers.advance(12_000);
+  timers.advance(PREFACE_TIMEOUT_MS + 2 * TICK_MS);
   await until(() => ends.length === 3);
 });
 
@@ -182,7 +206,7 @@ async function openSlowStream(context: TestContext) {
   const methods = new Map<string, Method>([["/test/Slow", { kind: "stream", open }]]);
   const client = await connectRaw(context, (await startTestServer(context, { methods })).port);
   client.socket.write(head(1, "/test/Slow"));
-  const message = frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.alloc(16_000)));
+  const message = messageOnStream1(Buffer.alloc(16_000));
   const send = (count: number) => client.socket.write(Buffer.concat(Array(count).fill(message)));
   return { client, send, finish: work.resolve };
 }
@@ -194,8 +218,8 @@ test("a stream gets no more window while its handler works", async (context) => 
 
   send(16);
   // The answer to this PING shows that the server has read the messages before it.
-  client.socket.write(frame(FRAME.ping, 0, 0, Buffer.alloc(8)));
-  await until(() => hasFrame(FRAME.ping, 0));
+  client.socket.write(frame(FRAME.ping, NO_FLAGS, CONNECTION_STREAM, Buffer.alloc(8)));
+  await until(() => hasFrame(FRAME.ping, CONNECTION_STREAM));
   assert.equal(hasFrame(FRAME.windowUpdate, 1), false);
 
   finish();

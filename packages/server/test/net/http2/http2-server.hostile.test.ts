@@ -26,12 +26,14 @@ import {
   goAwayCode,
   head,
   prefixedWith,
+  type RawClient,
   startTestServer,
 } from "./raw-client.ts";
 
 /** The size of an answer of /test/Big. */
 const BIG_BYTES = 100_000;
 const UNKNOWN_TYPE = 0xff;
+const MAX_HEADER_FRAMES = 32;
 /** The flood protection ends a connection after more such frames in a second. */
 const MAX_OVERHEAD_FRAMES = 10_000;
 
@@ -41,27 +43,41 @@ const uint32 = (value: number) => {
   return payload;
 };
 
-test("a client that reads no answers is read no further, and disconnected after 10 s", async (context) => {
-  const timers = createManualTimers();
-  const server = await startTestServer(context, { timers });
-  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, MAX_WINDOW]]);
-  // The windows are wide open, so only the unread socket holds the answers back.
-  client.socket.write(frame(FRAME.windowUpdate, 0, 0, uint32(MAX_WINDOW - DEFAULT_WINDOW)));
-  client.socket.pause();
+/** A client's calls use the odd streams. */
+const streamOfCall = (index: number) => 2 * index + 1;
 
-  let id = 1;
+const windowUpdate = ({ stream = 0, bytes }: { stream?: number; bytes: number }) =>
+  frame(FRAME.windowUpdate, 0, stream, uint32(bytes));
+
+/** Sends rounds of 100 calls, until the server has read none of a round. */
+async function callUntilServerStopsReading(
+  client: RawClient,
+  server: { readonly received: number },
+) {
+  let callsSent = 0;
   let receivedBefore = -1;
-  // Each answer has 100 KB. The system buffers some megabytes, then the server must stop.
   await eventually(() => {
     const { received } = server;
-    for (let calls = 0; calls < 100; calls += 1) {
-      client.call(id, "/test/Big");
-      id += 2;
+    for (let call = 0; call < 100; call += 1) {
+      client.call(streamOfCall(callsSent), "/test/Big");
+      callsSent += 1;
     }
     const hasStopped = received === receivedBefore;
     receivedBefore = received;
     assert.ok(hasStopped);
   });
+}
+
+test("a client that reads no answers is read no further, and disconnected after 10 s", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, MAX_WINDOW]]);
+  // The windows are wide open, so only the unread socket holds the answers back.
+  client.socket.write(windowUpdate({ bytes: MAX_WINDOW - DEFAULT_WINDOW }));
+  client.socket.pause();
+
+  // Each answer has 100 KB. The system buffers some megabytes, then the server must stop.
+  await callUntilServerStopsReading(client, server);
   assert.ok(server.received < 1_000, `${server.received} answers`);
 
   const other = await connectRaw(context, server.port);
@@ -81,13 +97,14 @@ test("answers wait for the window of the client, up to a limit", async (context)
   // The prefix of the message takes five of the window's ten bytes.
   await until(() => answerOf(client, 1).body.length === 5);
 
-  client.socket.write(frame(FRAME.windowUpdate, 0, 1, uint32(10_000)));
+  client.socket.write(windowUpdate({ stream: 1, bytes: 10_000 }));
   await until(() => answerOf(client, 1).body.length === 10_005);
 
   // These answers cannot leave, and pile up until the connection exceeds its memory.
-  for (let id = 3; id < 2 * MAX_STREAMS; id += 2) client.call(id, "/test/Big");
+  for (let call = 1; call < MAX_STREAMS; call += 1) client.call(streamOfCall(call), "/test/Big");
   await until(() => client.isClosed);
-  assert.ok(server.received * BIG_BYTES < MAX_CONNECTION_BYTES * 1.1);
+  const toleratedBytes = MAX_CONNECTION_BYTES / 10;
+  assert.ok(server.received * BIG_BYTES < MAX_CONNECTION_BYTES + toleratedBytes);
 });
 
 test("small answers use up the window of the connection", async (context) => {
@@ -113,7 +130,8 @@ test("unfinished messages are kept up to a limit", async (context) => {
   const piece = prefixedWith(0, Buffer.alloc(4_000_000)).subarray(0, 16_000);
 
   let sent = 0;
-  for (let id = 1; id < 2 * MAX_STREAMS; id += 2) {
+  for (let call = 0; call < MAX_STREAMS; call += 1) {
+    const id = streamOfCall(call);
     client.socket.write(head(id, "/test/Echo"));
     for (let part = 0; part < 4; part += 1) {
       client.socket.write(frame(FRAME.data, 0, id, piece));
@@ -129,7 +147,7 @@ test("unfinished messages are kept up to a limit", async (context) => {
 const AFTER_EACH_CALL = {
   "leaves every call open": () => Buffer.alloc(0),
   "resets every call": (id: number) => frame(FRAME.reset, 0, id, uint32(ERROR.cancel)),
-  "makes the server reset every call": (id: number) => frame(FRAME.windowUpdate, 0, id, uint32(0)),
+  "makes the server reset every call": (id: number) => windowUpdate({ stream: id, bytes: 0 }),
 };
 
 for (const [behaviour, nextFrame] of Object.entries(AFTER_EACH_CALL)) {
@@ -137,18 +155,19 @@ for (const [behaviour, nextFrame] of Object.entries(AFTER_EACH_CALL)) {
     const server = await startTestServer(context);
     const client = await connectRaw(context, server.port);
 
-    // 100 calls more than the limit. A reset does not free a place, because the handler still works.
-    let id = 1;
-    for (; id < 2 * MAX_STREAMS + 200; id += 2) {
-      client.call(id, "/test/Hang");
-      client.socket.write(nextFrame(id));
+    // A reset does not free a place, because the handler still works.
+    const calls = MAX_STREAMS + 100;
+    for (let call = 0; call < calls; call += 1) {
+      client.call(streamOfCall(call), "/test/Hang");
+      client.socket.write(nextFrame(streamOfCall(call)));
     }
-    await until(() => answerOf(client, id - 2).reset === ERROR.refusedStream);
+    await until(() => answerOf(client, streamOfCall(calls - 1)).reset === ERROR.refusedStream);
     assert.equal(server.hanging.length, MAX_STREAMS);
 
     for (const finish of server.hanging) finish();
-    client.call(id, "/test/Echo");
-    await until(() => answerOf(client, id).status === STATUS.ok);
+    const nextStream = streamOfCall(calls);
+    client.call(nextStream, "/test/Echo");
+    await until(() => answerOf(client, nextStream).status === STATUS.ok);
   });
 }
 
@@ -168,7 +187,7 @@ test("a client that opens its window byte by byte is disconnected", async (conte
   const client = await connectRaw(context, port, [[SETTING.initialWindow, MAX_WINDOW]]);
   client.call(1, "/test/Big");
 
-  const oneByte = frame(FRAME.windowUpdate, 0, 0, uint32(1));
+  const oneByte = windowUpdate({ bytes: 1 });
   client.socket.write(Buffer.concat(Array(MAX_OVERHEAD_FRAMES + 1).fill(oneByte)));
 
   await until(() => client.isClosed);
@@ -177,10 +196,13 @@ test("a client that opens its window byte by byte is disconnected", async (conte
 
 test("headers that expand, or many empty ones, fail their call alone", async (context) => {
   const client = await connectRaw(context, (await startTestServer(context)).port);
-  // 0x40 stores a field in the table, and each 0xbe repeats it.
-  const stored = literal("a", "x".repeat(4_000)).fill(0x40, 0, 1);
+  // The first byte of a field in HPACK.
+  const storeInTable = 0x40;
+  const repeatStored = 0xbe;
+  const stored = literal("a", "x".repeat(4_000));
+  stored[0] = storeInTable;
 
-  client.call(1, "/test/Echo", undefined, stored, Buffer.alloc(10_000, 0xbe));
+  client.call(1, "/test/Echo", undefined, stored, Buffer.alloc(10_000, repeatStored));
   client.call(3, "/test/Echo", undefined, ...Array(1_000).fill(literal("", "")));
   client.call(5, "/test/Echo");
 
@@ -233,7 +255,9 @@ test("an endless header block ends the connection", async (context) => {
 test("a header block in tiny frames ends the connection", async (context) => {
   const { port } = await startTestServer(context);
   const client = await connectRaw(context, port);
-  const tiny = Array.from({ length: 40 }, () => frame(FRAME.continuation, 0, 1, Buffer.alloc(1)));
+  const tiny = Array.from({ length: MAX_HEADER_FRAMES + 8 }, () =>
+    frame(FRAME.continuation, 0, 1, Buffer.alloc(1)),
+  );
 
   client.socket.write(Buffer.concat([frame(FRAME.headers, 0, 1, Buffer.alloc(1)), ...tiny]));
 

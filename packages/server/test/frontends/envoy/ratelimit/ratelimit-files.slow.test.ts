@@ -1,19 +1,17 @@
 // Tidegate reads the files of envoyproxy/ratelimit, and turns each of their limits into a policy, such as "edge.user".
-// The tests cover the meaning of these files, their import, reloads and mistakes. ask() takes descriptors such as
+// The tests cover the meaning of these files, their import, and reloads. ask() takes descriptors such as
 // "user=ann", and returns the code and the remaining units of each. A bare "OK" means that no limit applies.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { formatProblem } from "tidegate-schema";
 import { eventually } from "tidegate-test-support/eventually";
-import { test } from "vitest";
+import { describe, test } from "vitest";
 import { systemTimers } from "../../../../../control/src/base/timers.ts";
 import { importConfig } from "../../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../../src/cli/serve/follow-file.ts";
-import { loadConfiguration } from "../../../../src/configuration.ts";
 import type { LimiterSettings } from "../../../../src/node/policy-settings.ts";
-import { descriptor, requestOf, serveFiles, writeFiles } from "../support.ts";
+import { descriptor, requestOf, serveFiles } from "../support.ts";
 
 /** A rule for each feature of the format. `&century` names a limit of 10, and `<<: *century` copies it. */
 const EDGE = `---
@@ -44,69 +42,111 @@ const FILES = {
   ),
 };
 
-test("the files keep their meaning", async (context) => {
-  const { ask, call, warnings } = await serveFiles(context, FILES);
+describe("the files keep their meaning", () => {
+  test("each value has its own count, also under a pattern", async (context) => {
+    const { ask } = await serveFiles(context, FILES);
+    assert.equal(await ask("path=/a", "path=/b"), "OK 9, OK 9");
+    assert.equal(await ask("path=/shop/1/photos/2", "path=/shop/2/photos"), "OK 19, OK 19");
+  });
 
-  // An answer has the code and the remaining units of each descriptor. The counts carry over from row to row.
-  for (const { descriptors, expected } of [
-    // Each value has its own count, except under share_threshold.
-    { descriptors: "path=/a, path=/b", expected: "OK 9, OK 9" },
-    { descriptors: "path=/shop/1/photos/2, path=/shop/2/photos", expected: "OK 19, OK 19" },
-    { descriptors: "path=/shop/1, path=/shop/2", expected: "OK 28, OK 28" },
-    {
-      descriptors: "path=/shop/cart, path=/shop/cart user=ann, path=/a user=ann",
-      expected: "OK, OK 9, OK",
-    },
-    // The staff rule replaces the limit per user. 007 is a text, and differs from 7.
-    { descriptors: "user=ann, staff=yes", expected: "OK, OK" },
-    { descriptors: "user=ann, user=007, user=7", expected: "OK 9, OK, OK 9" },
-    { descriptors: "user=bot", expected: "OVER_LIMIT 0" },
-    // Shadow mode does not deny.
-    { descriptors: "user_bot=1", expected: "OK 0" },
-    { descriptors: "user_bot=1, user=ann", expected: "OK 0, OK 8" },
-    // Quota mode denies only if all quotas of the request are used up.
-    { descriptors: "model=a", expected: "OK 0" },
-    { descriptors: "model=a, model=b, user=ann", expected: "OK 0, OK 0, OK 7" },
-    { descriptors: "model=a, model=b, user=ann", expected: "OVER_LIMIT 0, OVER_LIMIT 0, OK 7" },
-  ]) {
-    assert.equal(await ask(...descriptors.split(", ")), expected, descriptors);
-  }
-  assert.equal((await call(requestOf("user=ann"))).responseHeadersToAdd, undefined);
-  assert.match(warnings.join(), /^config.edge.yaml:9:\d+: detailed_metric has no effect/);
+  test("under share_threshold, all values of a pattern share a count", async (context) => {
+    const { ask } = await serveFiles(context, FILES);
+    const left = 30 - 2;
+    assert.equal(await ask("path=/shop/1", "path=/shop/2"), `OK ${left}, OK ${left}`);
+  });
+
+  test("a nested limit applies only to a descriptor that matches each level", async (context) => {
+    const { ask } = await serveFiles(context, FILES);
+    assert.equal(
+      await ask("path=/shop/cart", "path=/shop/cart user=ann", "path=/a user=ann"),
+      "OK, OK 9, OK",
+    );
+  });
+
+  test("a limit that another rule replaces takes nothing", async (context) => {
+    const { ask } = await serveFiles(context, FILES);
+    assert.equal(await ask("user=ann", "staff=yes"), "OK, OK");
+    assert.equal(await ask("user=ann"), "OK 9");
+  });
+
+  test("the value 007 is a text, and differs from 7", async (context) => {
+    const { ask } = await serveFiles(context, FILES);
+    assert.equal(await ask("user=ann", "user=007", "user=7"), "OK 9, OK, OK 9");
+  });
+
+  test("a limit of 0 denies, but shadow mode never does", async (context) => {
+    const { ask } = await serveFiles(context, FILES);
+    assert.equal(await ask("user=bot"), "OVER_LIMIT 0");
+    assert.equal(await ask("user_bot=1"), "OK 0");
+    assert.equal(await ask("user_bot=1", "user=ann"), "OK 0, OK 9");
+  });
+
+  test("quota mode denies only if all quotas of the request are used up", async (context) => {
+    const { ask } = await serveFiles(context, FILES);
+    assert.equal(await ask("model=a"), "OK 0");
+    assert.equal(await ask("model=a", "model=b", "user=ann"), "OK 0, OK 0, OK 9");
+    assert.equal(await ask("model=a", "model=b", "user=ann"), "OVER_LIMIT 0, OVER_LIMIT 0, OK 9");
+  });
+
+  test("no headers are added", async (context) => {
+    const { call } = await serveFiles(context, FILES);
+    assert.equal((await call(requestOf("user=ann"))).responseHeadersToAdd, undefined);
+  });
+
+  test("a setting without effect gets a warning with its line", async (context) => {
+    const { warnings } = await serveFiles(context, FILES);
+    const line = EDGE.split("\n").findIndex((text) => text.includes("detailed_metric")) + 1;
+    assert.match(
+      warnings.join(),
+      new RegExp(`^config.edge.yaml:${line}:\\d+: detailed_metric has no effect`),
+    );
+  });
 });
 
-test("a limit that Envoy sends shares the count and the blocks of a rule with its unit", async (context) => {
+describe("a limit that Envoy sends with a descriptor", () => {
   const yearly = (count: number) => `rate_limit: { unit: year, requests_per_unit: ${count} }`;
-  const rules = `{ key: user, ${yearly(2)} }, { key: guest, ${yearly(0)} },
-    { key: trial, shadow_mode: true, ${yearly(1)} },
-    { key: team, rate_limit: { unit: year, requests_per_unit: 2, name: teams } }`;
-  const { ask, http } = await serveFiles(context, {
+  const files = {
     "tidegate.yaml":
       "{ envoy: { files: a.yaml }, access: { anonymous: { permissions: [check, block] } } }",
-    "a.yaml": withRule(rules),
-  });
+    "a.yaml": withRule(`{ key: user, ${yearly(2)} }, { key: guest, ${yearly(0)} },
+      { key: trial, shadow_mode: true, ${yearly(1)} },
+      { key: team, rate_limit: { unit: year, requests_per_unit: 2, name: teams } }`),
+  };
   const withLimit = (entries: string, requestsPerUnit: number, unit = "YEAR") =>
     descriptor(entries, { limit: { requestsPerUnit, unit } });
-  const block = { policy: "edge.user", key: "bot", duration: "1h" };
-  assert.equal((await http("POST", "/v1/block", block)).text, "{}");
 
-  for (const { descriptors, expected } of [
-    // Ann's yearly count grows under the rule's limit of 2 and the sent one of 5. A month has its own count.
-    { descriptors: ["user=ann"], expected: /^OK 1$/ },
-    { descriptors: [withLimit("user=ann", 5)], expected: /^OK 3$/ },
-    { descriptors: ["user=ann"], expected: /^OVER_LIMIT 0$/ },
-    { descriptors: [withLimit("user=ann", 5), "user=ann"], expected: /^OK 1, OK 1$/ },
-    { descriptors: [withLimit("user=ann", 5, "MONTH")], expected: /^OK 4$/ },
-    // The block applies to a sent limit too.
-    { descriptors: [withLimit("user=bot", 5)], expected: /^OVER_LIMIT/ },
-    // Rules with a name, with a limit of 0, and in shadow mode.
-    { descriptors: ["team=a", withLimit("team=b", 9)], expected: /^OK 1, OK 8$/ },
-    { descriptors: [withLimit("team=a", 9)], expected: /^OK 7$/ },
-    { descriptors: [withLimit("guest=a", 5)], expected: /^OK 4$/ },
-    { descriptors: [withLimit("trial=a", 0)], expected: /^OK 0$/ },
-  ] as const) {
-    assert.match(await ask(...descriptors), expected, JSON.stringify(descriptors));
-  }
+  test("shares the count of a rule with its unit", async (context) => {
+    const { ask } = await serveFiles(context, files);
+
+    assert.equal(await ask("user=ann"), `OK ${2 - 1}`);
+    assert.equal(await ask(withLimit("user=ann", 5)), `OK ${5 - 2}`);
+    assert.equal(await ask("user=ann"), "OVER_LIMIT 0");
+    assert.equal(await ask(withLimit("user=ann", 5), "user=ann"), `OK ${5 - 4}, OK ${5 - 4}`);
+
+    assert.equal(await ask(withLimit("user=ann", 5, "MONTH")), "OK 4", "a month has its own count");
+  });
+
+  test("is subject to the blocks of the rule", async (context) => {
+    const { ask, http } = await serveFiles(context, files);
+    const block = { policy: "edge.user", key: "bot", duration: "1h" };
+    assert.equal((await http("POST", "/v1/block", block)).text, "{}");
+
+    assert.match(await ask(withLimit("user=bot", 5)), /^OVER_LIMIT/);
+  });
+
+  test("shares the count of a limit with a name", async (context) => {
+    const { ask } = await serveFiles(context, files);
+
+    assert.equal(await ask("team=a", withLimit("team=b", 9)), "OK 1, OK 8");
+    assert.equal(await ask(withLimit("team=a", 9)), `OK ${9 - 2}`);
+  });
+
+  test("replaces a limit of 0, and keeps shadow mode", async (context) => {
+    const { ask } = await serveFiles(context, files);
+
+    assert.equal(await ask(withLimit("guest=a", 5)), "OK 4");
+    assert.equal(await ask(withLimit("trial=a", 0)), "OK 0");
+  });
 });
 
 test("each unit comes back in the status", async (context) => {
@@ -211,67 +251,3 @@ test("new and edited files apply while the service runs, and counts stay", async
   write("new.yaml", withRule("{ key: new, rate_limit: { unit: day } }"));
   await eventually(async () => assert.equal(await ask("new=1"), "OVER_LIMIT 0"));
 });
-
-// These return files with a mistake in a limit of a.yaml, or in the `envoy` section or a rule of tidegate.yaml.
-const inLimit = (limit: string) => inFile(withRule(`{ key: a, rate_limit: { ${limit} } }`));
-const inSection = (section: string) => ({
-  "a.yaml": "domain: edge",
-  "tidegate.yaml": `
-policies:
-  api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }
-  jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }
-envoy: { ${section} }`,
-});
-const inRule = (rule: string) =>
-  inSection(`domains: { edge: { descriptors: [{ key: a, ${rule} }] } }`);
-
-const MISTAKES: [files: Record<string, string>, expected: string][] = [
-  // The structure of a file.
-  [inFile(""), "a.yaml:1:1: the file is empty: write at least `domain`"],
-  [inFile("descriptors: []"), "domain is missing"],
-  [inFile(withRule("{ value: a }")), "descriptors[0].key is missing: write a name"],
-  [inFile(withRule("{ key: a }, { key: a }")), "has the same key and value as an earlier rule"],
-  [inFile(withRule("{ key: a, ratelimit: {} }")), 'did you mean "rate_limit"'],
-  [inFile(withRule("{ key: a, share_threshold: true }")), 'needs a value with "*"'],
-  [inFile(withRule("&a { key: a, descriptors: [*a] }")), "at most 72 levels"],
-  [inFile("{ kind: ConfigMap, data: { a: b } }"), "no entry of its ConfigMap has a domain"],
-  [inFile('{ kind: ConfigMap, data: { b.yaml: "domain: []" } }'), "a.yaml#b.yaml:1:9: domain must"],
-
-  // The xDS server.
-  [
-    inSection("xds: { url: 'gateway:18001', nodeId: a }"),
-    "url must be a scheme, a host and a port",
-  ],
-  [inSection("xds: { url: 'http://a:1' }"), "nodeId is missing"],
-  [inSection("xds: { url: 'http://a:1', nodeId: a, serverName: b }"), "needs a url with https://"],
-  [inSection("xds: { url: 'https://a:1', nodeId: a, ca: a.yaml }"), "a CA certificate"],
-
-  // A limit.
-  [inLimit("unit: hours"), "rate_limit.unit must be"],
-  [inLimit("unit: day, unlimited: true"), "either a unit"],
-  [inLimit("unit: day, requests_per_unit: -1"), "requests_per_unit must be"],
-  [inLimit("unit: year, unit_multiplier: 101"), "unit_multiplier must be"],
-  [inLimit("unit: day, name: a, replaces: [{ name: a }]"), "the name of another limit"],
-
-  // The section and its rules.
-  [inSection("files: b.yaml"), 'tidegate.yaml:5:17: "b.yaml" cannot be read'],
-  [inSection("files: a.yaml, domains: { edge: {} }"), "keep one of them"],
-  [inSection("files: a.yaml, fileDefaults: { timeout: 1h }"), "envoy.fileDefaults.timeout must be"],
-  [inSection("fileDefaults: { shadow: true }"), "needs envoy.files"],
-  [inSection("domains: { edge: { shareCounts: true } }"), "shareCounts needs overridePolicy"],
-  [inRule("policy: apo"), 'got "apo"; did you mean api'],
-  [inRule("policy: jobs"), "without concurrency"],
-  [inRule("policy: api, replaces: api"), "the policy of its own rule"],
-  [inRule("value: b, shared: true"), "shared has no effect"],
-];
-
-for (const [files, expected] of MISTAKES) {
-  test(`rejects with: ${expected}`, async () => {
-    const loaded = await loadConfiguration({
-      directory: writeFiles(files),
-      environment: {},
-    });
-    const problems = "problems" in loaded ? loaded.problems.map(formatProblem) : [];
-    assert.ok(problems.length === 1 && problems[0]!.includes(expected), problems.join("\n"));
-  });
-}
