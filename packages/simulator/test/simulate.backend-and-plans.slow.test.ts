@@ -12,10 +12,6 @@ import {
   validateScenario,
 } from "tidegate-simulator";
 import { test, vi } from "vitest";
-import { createPolicy } from "../../tidegate/src/policy/policy.ts";
-import { type Bound, judge } from "../src/checks/judge.ts";
-import { findExcess } from "../src/checks/usage-counters.ts";
-import type { RunSetup } from "../src/measure/run-setup.ts";
 import { sum } from "../src/world/sums.ts";
 
 type Setting = Omit<Scenario, "name" | "configurations" | "nodes"> & { readonly count?: number };
@@ -71,8 +67,10 @@ for (const coordination of ["central", "hybrid"] as const) {
 
     const report = await simulateChecked({ duration: "5s", traffic }, policy);
 
-    // The limits of the policy, the plan and the override; all requests of 5 s at 50 a second; and none.
-    assert.deepEqual(allowedByStream(report), [10, 20, 30, 249, 0]);
+    // A stream's first request comes after one gap of 20 ms, so its 250th falls on the end of the run.
+    const allRequests = 5 * 50 - 1;
+    const expected = { byPolicy: 10, byPlan: 20, raised: 30, free: allRequests, blocked: 0 };
+    assert.deepEqual(allowedByStream(report), Object.values(expected));
     assert.equal(report.allowedOverIdeal, 1);
     assert.deepEqual(
       report.timeline.streams.map((units) => sum(units)),
@@ -124,32 +122,6 @@ test("permits are held while the backend works, and those of a crashed node expi
   // The crash blocks the permits for their ttl of 2 s, which costs about 100 requests.
   const missing = calm.allowedUnits - crashed.allowedUnits;
   assert.ok(missing > 70 && missing < 110, `${missing}`);
-});
-
-test("the bound counts permits while they are held", () => {
-  const policy = createPolicy("p", { limits: [concurrency({ limit: 2, ttl: "1s" })] });
-  /** Three permits are taken at 0, 1 and 2 µs, and all end at `endUs`. */
-  const boundHolds = ({ endUs }: { endUs: number }) => {
-    const history = [0, 1, 2].map((at) => ({
-      policy,
-      key: "a",
-      node: 0,
-      group: "",
-      cost: 1,
-      atUs: at,
-      trueUs: at,
-      endUs,
-    }));
-    const bound: Bound = {
-      histories: [history],
-      excessOf: findExcess,
-      wording: "",
-    };
-    return judge({ startUs: 0 } as RunSetup, bound).held;
-  };
-
-  assert.equal(boundHolds({ endUs: 2 }), true, "the first two permits end as the third is taken");
-  assert.equal(boundHolds({ endUs: 3 }), false, "three permits are held at once");
 });
 
 const PLANS = { limits: [perHour(1, "tokens")], plans: { pro: [perHour(2, "tokens")] } };

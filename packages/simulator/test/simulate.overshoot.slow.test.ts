@@ -1,7 +1,10 @@
-// Under "hybrid", each node allows some units on credit, and time forgives part of its debt. `maxOvershoot` bounds
-// both, as docs/measurements/bounds.md states. Here callers aim at those bounds: they should get close, but never
-// beyond. Unless a test says otherwise, one key on five nodes has a limit of 100 units in 10 s, and sends from second
-// 10 to 50. The "ideal" is one exact limiter that gets all requests.
+// Under "hybrid", each node allows some units on credit, and later pays them to the store. Time forgives part of its
+// debt. `maxOvershoot` bounds both. All nodes together allow at most:
+//
+//   what one exact limiter would (the "ideal") + the credit of all nodes + maxOvershoot × rate × time
+//
+// Here callers aim at that bound: they should get close, but never beyond. Unless a test says otherwise, one key on
+// five nodes has a limit of 100 units in 10 s, and sends from second 10 to 50.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
@@ -15,8 +18,18 @@ import { test } from "vitest";
 
 const NODES = [1, 2, 3, 4, 5];
 const OTHER_NODES = NODES.slice(1);
-/** Under each limit, a node gives a credit of 10 units, and forgives one a second. */
+const LIMIT = 100;
+const UNITS_PER_SECOND = 10;
+const START_S = 10;
 const OVERSHOOT = 0.5;
+/** The credit of all nodes together: 10 units for each. */
+const CREDIT = OVERSHOOT * LIMIT;
+
+/** What a limit gives out at its rate, from the start of the traffic until a second. */
+const refilledUntil = (untilS: number) => UNITS_PER_SECOND * (untilS - START_S);
+/** What time forgives on all nodes together: a unit a second for each. */
+const forgivenUntil = (untilS: number) => OVERSHOOT * refilledUntil(untilS);
+
 const BUCKET = tokenBucket({ capacity: 100, refill: "10/s" });
 const FIXED = fixedWindow({ limit: 100, window: "10s" });
 const SLIDING = slidingWindow({ limit: 100, window: "10s" });
@@ -31,7 +44,7 @@ interface Load {
 /** Sends `rate` requests a second to each of some nodes. */
 function streams(
   nodes: number[],
-  { rate, fromS = 10, untilS = 50, cost = 1 }: Load,
+  { rate, fromS = START_S, untilS = 50, cost = 1 }: Load,
 ): TrafficOptions[] {
   return nodes.map((node) => ({
     rate,
@@ -75,17 +88,24 @@ function aimAtBound({ untilS, cost }: { untilS: number; cost: number }): Traffic
   ];
 }
 
+const AIMED_CASES = [
+  { limit: BUCKET, untilS: 50, ideal: LIMIT + refilledUntil(50) },
+  { limit: FIXED, untilS: 20, ideal: LIMIT },
+  { limit: SLIDING, untilS: 20, ideal: LIMIT },
+  { limit: FIXED, untilS: 50, ideal: 4 * LIMIT },
+];
+
 for (const cost of [1, 2]) {
-  // Requests begin at second 10, so until second 50 a limit gives out 400 units at its rate.
-  for (const { limit, untilS, bound } of [
-    { limit: BUCKET, untilS: 50, bound: (1 + OVERSHOOT) * (100 + 10 * 40) },
-    // Within a single window, the credit and the forgiven units each add the overshoot.
-    { limit: FIXED, untilS: 20, bound: (1 + 2 * OVERSHOOT) * 100 },
-    { limit: SLIDING, untilS: 20, bound: (1 + 2 * OVERSHOOT) * 100 },
-    { limit: FIXED, untilS: 50, bound: (1 + OVERSHOOT) * 400 + OVERSHOOT * 100 },
-  ]) {
-    test(`a caller gets close to the bound: ${limit.algorithm}, ${untilS - 10} s, cost ${cost}`, async () => {
-      const { allowedUnits } = await runOnFive(limit, aimAtBound({ untilS: untilS - 0.01, cost }));
+  for (const { limit, untilS, ideal } of AIMED_CASES) {
+    test(`a caller gets close to the bound: ${limit.algorithm}, ${untilS - START_S} s, cost ${cost}`, async () => {
+      const beforeNextWindowS = untilS - 0.01;
+
+      const { allowedUnits } = await runOnFive(
+        limit,
+        aimAtBound({ untilS: beforeNextWindowS, cost }),
+      );
+
+      const bound = ideal + CREDIT + forgivenUntil(untilS);
       assert.ok(
         allowedUnits > 0.85 * bound && allowedUnits <= bound,
         `${allowedUnits} of ${bound}`,
@@ -96,30 +116,28 @@ for (const cost of [1, 2]) {
 
 for (const limit of [BUCKET, FIXED, SLIDING]) {
   test(`a node forgives only its share of the rate, in units: ${limit.algorithm}`, async () => {
-    for (const { rate, cost } of [
-      { rate: 4, cost: 1 },
-      { rate: 1, cost: 4 },
-    ]) {
-      const flood = streams([1], { rate: 100 });
-      const { allowedUnits, idealUnits } = await runOnFive(limit, [
-        flood,
-        streams(OTHER_NODES, { rate, cost }),
-      ]);
-      assert.ok(allowedUnits <= idealUnits + OVERSHOOT * (100 + 400), `${allowedUnits}`);
+    const flood = streams([1], { rate: 100 });
+    const smallRequests = streams(OTHER_NODES, { rate: 4, cost: 1 });
+    const largeRequests = streams(OTHER_NODES, { rate: 1, cost: 4 });
+
+    for (const others of [smallRequests, largeRequests]) {
+      const { allowedUnits, idealUnits } = await runOnFive(limit, [flood, others]);
+      assert.ok(allowedUnits <= idealUnits + CREDIT + forgivenUntil(50), `${allowedUnits}`);
     }
   });
 }
 
-// In a fixed window, a flood is denied for so long that time forgives its debt.
+// A fixed window is left out. It denies a flood until the window ends, and meanwhile the debts are forgiven.
 for (const limit of [BUCKET, SLIDING]) {
   test(`a flood on all nodes stays near the limit plus one credit on each: ${limit.algorithm}`, async () => {
     const { allowedUnits, idealUnits } = await runOnFive(limit, [streams(NODES, { rate: 30 })]);
-    const share = (allowedUnits - OVERSHOOT * 100) / idealUnits;
+    const share = (allowedUnits - CREDIT) / idealUnits;
     assert.ok(share > 0.9 && share <= 1.05, `${allowedUnits} of ${idealUnits}`);
   });
 }
 
 const MIN_CREDIT = { coordination: "hybrid", maxOvershoot: 0.25, minCredit: 5 } as const;
+const CREDIT_OF_TWENTY = 20 * MIN_CREDIT.minCredit;
 
 /** One key on twenty nodes, whose credit adds up to the whole limit. */
 async function runOnTwenty(limit: Limit, traffic: TrafficOptions, duration: string) {
@@ -137,13 +155,17 @@ async function runOnTwenty(limit: Limit, traffic: TrafficOptions, duration: stri
 
 for (const limit of [BUCKET, FIXED, SLIDING]) {
   test(`minCredit raises the burst, and not the lasting rate: ${limit.algorithm}`, async () => {
-    // The limit of 100, and a credit of 5 on each of the twenty nodes.
     const burst = await runOnTwenty(limit, { rate: 10_000, until: 10_050 }, "11s");
-    assert.ok(burst.allowedUnits > 180 && burst.allowedUnits <= 200, `${burst.allowedUnits}`);
+    const maxBurst = LIMIT + CREDIT_OF_TWENTY;
+    assert.ok(
+      burst.allowedUnits > 0.9 * maxBurst && burst.allowedUnits <= maxBurst,
+      `${burst.allowedUnits}`,
+    );
 
     const { allowedUnits, idealUnits } = await runOnTwenty(limit, { rate: 40 }, "90s");
+    const bound = (1 + MIN_CREDIT.maxOvershoot) * idealUnits + CREDIT_OF_TWENTY;
     assert.ok(
-      allowedUnits >= idealUnits && allowedUnits <= 1.25 * idealUnits + 100,
+      allowedUnits >= idealUnits && allowedUnits <= bound,
       `${allowedUnits} of ${idealUnits}`,
     );
   });
@@ -157,8 +179,7 @@ test("with minCredit, a flood on one of many nodes still gets its limit", async 
 });
 
 test("a payment without an answer frees no credit", async () => {
-  // The first burst goes on credit, and the store refuses its payment. Both bursts together must get only about the 100
-  // units of the bucket, and one credit of 5 × 10.
+  // The first burst goes on credit, and the store refuses its payment. The second must get no new credit.
   const slow = tokenBucket({ capacity: 100, refill: "100/m" });
   const traffic = [
     streams(NODES, { rate: 1_000, fromS: 30, untilS: 30.005 }),
@@ -167,23 +188,30 @@ test("a payment without an answer frees no credit", async () => {
   const fault: FaultOptions = { fault: "store-refuses", at: 30_050, for: 100 };
   const { allowedUnits } = await runOnFive(slow, traffic, [fault]);
 
-  assert.ok(allowedUnits >= 145 && allowedUnits <= 155, `${allowedUnits}`);
+  assert.ok(Math.abs(allowedUnits - (LIMIT + CREDIT)) <= 5, `${allowedUnits}`);
 });
 
 test("a restart adds no more than the new credit", async () => {
   const restart: FaultOptions = { fault: "restart", at: "25s", nodes: OTHER_NODES };
   const { allowedUnits } = await runOnFive(BUCKET, aimAtBound({ untilS: 50, cost: 1 }), [restart]);
 
-  // The bucket gives out 100 + 400 units, and each of the four restarted nodes has a new credit of 10.
-  assert.ok(allowedUnits > 1.3 * 500 && allowedUnits <= 1.5 * 500 + 4 * 10, `${allowedUnits}`);
+  const ideal = LIMIT + refilledUntil(50);
+  const newCredit = (OTHER_NODES.length * CREDIT) / NODES.length;
+  const bound = ideal + CREDIT + forgivenUntil(50) + newCredit;
+  assert.ok(allowedUnits > 1.3 * ideal && allowedUnits <= bound, `${allowedUnits} of ${bound}`);
 });
+
+// Limits of 100 units in two minutes, under the default maxOvershoot
+
+const DEFAULT_OVERSHOOT = 0.25;
+const FORGIVEN_PER_NODE_AND_SECOND = (DEFAULT_OVERSHOOT * LIMIT) / NODES.length / 120;
 
 for (const limit of [
   tokenBucket({ capacity: 100, refill: "50/m" }),
   fixedWindow({ limit: 100, window: "2m" }),
   slidingWindow({ limit: 100, window: "2m" }),
 ]) {
-  test(`the base credit keeps the bounds of a long limit: ${limit.algorithm}`, async () => {
+  test(`credit keeps the bounds of a long limit: ${limit.algorithm}`, async () => {
     // One node exhausts the key. The others have warmed up, get it only as fast as time forgives, and at last a burst.
     const report = await simulate({
       name: "long",
@@ -191,7 +219,7 @@ for (const limit of [
       nodes: { count: NODES.length },
       traffic: [
         ...streams([1], { rate: 3, fromS: 120, untilS: 600 }),
-        ...streams(OTHER_NODES, { rate: 5 / 120, fromS: 120, untilS: 600 }),
+        ...streams(OTHER_NODES, { rate: FORGIVEN_PER_NODE_AND_SECOND, fromS: 120, untilS: 600 }),
         ...streams(OTHER_NODES, { rate: 20, fromS: 598, untilS: 599 }),
       ],
       configurations: { hybrid: { limits: [limit], coordination: "hybrid" } },
@@ -202,6 +230,6 @@ for (const limit of [
 
     const { allowedUnits, idealUnits } = result;
     const ratio = allowedUnits / idealUnits;
-    assert.ok(ratio > 1.1 && ratio <= 1.25, `${allowedUnits} of ${idealUnits}`);
+    assert.ok(ratio > 1.1 && ratio <= 1 + DEFAULT_OVERSHOOT, `${allowedUnits} of ${idealUnits}`);
   });
 }

@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate-simulator";
 import { test } from "vitest";
+import { sum } from "../src/world/sums.ts";
 
 interface Load {
   readonly name: string;
@@ -17,7 +18,7 @@ interface Load {
   readonly rate: number;
   readonly nodes?: number;
   readonly keys?: number;
-  readonly latencyMs?: number;
+  readonly network?: { readonly latencyMs: number; readonly jitterMs: number };
   readonly seconds?: number;
   /** The first node's part of the requests. If left out, all have the same. */
   readonly firstPart?: number;
@@ -30,15 +31,20 @@ interface Load {
 const DEFAULT_NODES = 5;
 const DEFAULT_SECONDS = 20;
 
+/** Networks, by the fixed and the mean random time of one way. */
+const NEAR = { latencyMs: 0.125, jitterMs: 0.0625 };
+const MEDIUM = { latencyMs: 0.5, jitterMs: 0.25 };
+const FAR = { latencyMs: 1.25, jitterMs: 0.625 };
+
 /** A busy key at about twice its limit. */
 const HOT = { capacity: 7_000, refill: "7000/s", rate: 15_000 };
 
 /** Loads above the limit: at least 99 % of the ideal is allowed. */
 const ABOVE: readonly Load[] = [
   { name: "one hot key", ...HOT },
-  { name: "one hot key, 5 ms", ...HOT, latencyMs: 5 },
+  { name: "one hot key, far store", ...HOT, network: FAR },
   { name: "one node", nodes: 1, capacity: 100, refill: "100/s", rate: 300 },
-  { name: "two nodes", nodes: 2, capacity: 100, refill: "100/s", rate: 1_000, latencyMs: 2 },
+  { name: "two nodes", nodes: 2, capacity: 100, refill: "100/s", rate: 1_000, network: MEDIUM },
   { name: "50 nodes", nodes: 50, ...HOT },
   {
     name: "50 nodes, small",
@@ -67,7 +73,13 @@ const ABOVE: readonly Load[] = [
 /** Loads below the limit: at most one request in a thousand is denied. */
 const BELOW: readonly Load[] = [
   { name: "one hot key", capacity: 15_000, refill: "20000/s", rate: 15_000 },
-  { name: "one hot key, 5 ms", capacity: 15_000, refill: "20000/s", rate: 15_000, latencyMs: 5 },
+  {
+    name: "one hot key, far store",
+    capacity: 15_000,
+    refill: "20000/s",
+    rate: 15_000,
+    network: FAR,
+  },
   { name: "near the limit", capacity: 1_000, refill: "1000/s", rate: 900 },
   { name: "half of a small bucket", capacity: 20, refill: "10/s", rate: 5, seconds: 120 },
   { name: "50 nodes, half", nodes: 50, capacity: 100, refill: "100/s", rate: 50, seconds: 60 },
@@ -80,35 +92,37 @@ const START_S = 4;
 /** The most streams of requests that a simulation accepts. */
 const MAX_STREAMS = 16;
 
-/** Simulates a load, asserts that the simulator's own checks held, and returns the report. */
-async function simulateLoad(
-  load: Load,
-  coordination: "hybrid" | "central" = "hybrid",
-): Promise<ConfigurationReport> {
-  const {
-    nodes = DEFAULT_NODES,
-    keys = 1,
-    latencyMs = 0.5,
-    seconds = DEFAULT_SECONDS,
-    costs = [1],
-  } = load;
-  const { firstPart = 1 / nodes, minCredit } = load;
+/** Whether each node gets its own stream for each cost. Only then does the report have the units of each node. */
+function hasStreamsByNode({ nodes = DEFAULT_NODES, costs = [1] }: Load): boolean {
+  return nodes * costs.length <= MAX_STREAMS;
+}
+
+function trafficOf(load: Load): TrafficOptions[] {
+  const { nodes = DEFAULT_NODES, keys = 1, costs = [1], firstPart = 1 / nodes } = load;
   const stream = { keys: { count: keys, distribution: "zipf" }, from: `${START_S}s` } as const;
-  // One stream for each node, so that the report has the units of each.
-  const traffic = Array.from({ length: nodes }, (_, node): TrafficOptions[] => {
+  if (!hasStreamsByNode(load)) return [{ ...stream, rate: load.rate }];
+
+  return Array.from({ length: nodes }, (_, node): TrafficOptions[] => {
     const part = node === 0 ? firstPart : (1 - firstPart) / (nodes - 1);
     const weights = Array.from({ length: nodes }, (_, other) => (other === node ? 1 : 0));
     const rate = (load.rate * part) / costs.length;
     return costs.map((cost) => ({ ...stream, name: `node ${node + 1}`, rate, cost, weights }));
   }).flat();
+}
 
+/** Simulates a load, asserts that the simulator's own checks held, and returns the report. */
+async function simulateLoad(
+  load: Load,
+  coordination: "hybrid" | "central" = "hybrid",
+): Promise<ConfigurationReport> {
+  const { nodes = DEFAULT_NODES, network = NEAR, seconds = DEFAULT_SECONDS, minCredit } = load;
   const limits = [tokenBucket({ capacity: load.capacity, refill: load.refill })];
   const { configurations } = await simulate({
     name: load.name,
     duration: `${START_S + seconds}s`,
     nodes: { count: nodes },
-    network: { latencyMs: latencyMs / 4, jitterMs: latencyMs / 8 },
-    traffic: traffic.length > MAX_STREAMS ? [{ ...stream, rate: load.rate }] : traffic,
+    network,
+    traffic: trafficOf(load),
     configurations: { [coordination]: { limits, coordination, ...(minCredit && { minCredit }) } },
   });
 
@@ -117,33 +131,26 @@ async function simulateLoad(
   return report;
 }
 
-/**
- * Measures how evenly the nodes were served. A node's part is its allowed units divided by its asked ones.
- * `index` is Jain's index of the parts, which is 1 if all are equal. `smallestShare` is the smallest part, divided by
- * that of all nodes together.
- */
-function fairnessOf(
-  { traffic, verdicts, units, allowedUnits }: ConfigurationReport,
-  nodeCount = DEFAULT_NODES,
-) {
-  const nodes = new Map<string, { asked: number; allowed: number }>();
-  for (const stream of traffic) {
-    const { asked, allowed } = nodes.get(stream.name) ?? { asked: 0, allowed: 0 };
-    const sums = { asked: asked + stream.units, allowed: allowed + stream.allowedUnits };
-    nodes.set(stream.name, sums);
-  }
+/** Returns the success rate of each node: its allowed units divided by its asked ones. Needs streams by node. */
+function successRatesOf({ traffic }: ConfigurationReport): number[] {
+  const nodeNames = new Set(traffic.map(({ name }) => name));
+  return [...nodeNames].map((nodeName) => {
+    const streams = traffic.filter(({ name }) => name === nodeName);
+    return (
+      sum(streams.map(({ allowedUnits }) => allowedUnits)) / sum(streams.map(({ units }) => units))
+    );
+  });
+}
 
-  const parts = [...nodes.values()].map(({ asked, allowed }) => allowed / asked);
-  const sum = parts.reduce((all, part) => all + part, 0);
-  const squares = parts.reduce((all, part) => all + part ** 2, 0);
+/** Jain's index of fairness, which is 1 if all rates are equal. */
+function jainIndexOf(rates: number[]): number {
+  return sum(rates) ** 2 / (rates.length * sum(rates.map((rate) => rate ** 2)));
+}
 
-  // If there are more nodes than streams, only the simulator's own check has the index.
-  const fairnessDetail = verdicts.find(({ check }) => check === "fairness")?.detail;
-  const index = Number(/index of the nodes is ([\d.]+)/.exec(fairnessDetail ?? "")?.[1]);
-  return {
-    index: nodeCount > MAX_STREAMS ? index : sum ** 2 / (parts.length * squares),
-    smallestShare: (Math.min(...parts) * units) / allowedUnits,
-  };
+/** Returns that index as the simulator's own check reports it. */
+function reportedJainIndex({ verdicts }: ConfigurationReport): number {
+  const detail = verdicts.find(({ check }) => check === "fairness")?.detail ?? "";
+  return Number(/index of the nodes is ([\d.]+)/.exec(detail)?.[1]);
 }
 
 /** Leaves the loads with many requests or nodes to a release, because they take long to simulate. */
@@ -157,12 +164,16 @@ for (const load of ABOVE) {
     const ratio = report.allowedOverIdeal!;
     assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
 
-    const { index, smallestShare } = fairnessOf(report, load.nodes);
     if (load.firstPart === undefined) {
+      const index = hasStreamsByNode(load)
+        ? jainIndexOf(successRatesOf(report))
+        : reportedJainIndex(report);
       assert.ok(index >= 0.95, `Jain's index is ${index}`);
     } else {
       // A node with few requests finds units by chance, half as many as a node that asks all the time.
-      assert.ok(smallestShare >= 0.5, `one node got ${smallestShare} of its part`);
+      const worstRate = Math.min(...successRatesOf(report));
+      const overallRate = report.allowedUnits / report.units;
+      assert.ok(worstRate >= 0.5 * overallRate, `${worstRate} on one node, ${overallRate} on all`);
     }
 
     if (load.isSmall) {

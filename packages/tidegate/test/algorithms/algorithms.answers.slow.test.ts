@@ -26,6 +26,10 @@ import {
 /** Random limits of one algorithm that deny, unlike soft ones. */
 const hardLimitOf = (algorithm: AlgorithmName) => limitArbitraries(false)[algorithm];
 
+/** Policies of two to four limits. Limits that would have the same default name get distinct ones. */
+const mixesOf = (limit: fc.Arbitrary<Limit>) =>
+  fc.array(limit, { minLength: 2, maxLength: 4 }).map(nameTwins);
+
 /** Limits of a policy: each algorithm alone, then mixes. */
 const POLICIES: { name: string; limitsArbitrary: fc.Arbitrary<Limit[]>; numRuns: number }[] = [
   ...ALGORITHMS.map((algorithm) => ({
@@ -35,41 +39,78 @@ const POLICIES: { name: string; limitsArbitrary: fc.Arbitrary<Limit[]>; numRuns:
   })),
   {
     name: "any mixed",
-    limitsArbitrary: fc.array(hardLimit, { minLength: 2, maxLength: 4 }).map(nameTwins),
+    limitsArbitrary: mixesOf(hardLimit),
     numRuns: 400,
   },
 ];
 
+/** Like `replay`, but without the requests of cost 0, since a permit costs at least one unit. */
+function replayPositiveCosts(
+  traffic: readonly Burst[],
+  limit: Limit,
+  key: TestKey,
+  ask: (cost: number) => void,
+): void {
+  replay(traffic, limit, key.clock, (cost) => {
+    if (cost > 0) ask(cost);
+  });
+}
+
+/** Checks a cost. If it is denied for now, waits as told and checks it again. Returns what has happened. */
+function verifyRetry(key: TestKey, cost: number, smallestLimit: number) {
+  const { allowed, retryAfterMs } = key.check(cost);
+  assert.equal(retryAfterMs === 0, allowed);
+  assert.equal(retryAfterMs === null, cost > smallestLimit);
+  if (allowed) return "allowed";
+  if (retryAfterMs === null) return "impossible";
+
+  key.clock.advanceMs(retryAfterMs - 1);
+  assert.equal(key.peek(cost).allowed, false, "1 ms before");
+  key.clock.advanceMs(1);
+  assert.equal(key.check(cost).allowed, true, "at retryAfterMs");
+  return "waited";
+}
+
+/** Peeks twice and then checks, and asserts that the three agree. Returns what has happened. */
+function verifyPeek(key: TestKey, cost: number) {
+  const peeked = key.peek(cost);
+  assert.deepEqual(key.peek(cost), peeked);
+
+  const checked = key.check(cost);
+  if (!peeked.allowed) {
+    assert.deepEqual(checked, peeked);
+    return "denied";
+  }
+
+  assert.equal(checked.allowed, true);
+  assert.equal(checked.delayMs, peeked.delayMs);
+  assert.deepEqual(
+    { ...key.peek(0), delayMs: checked.delayMs },
+    checked,
+    "the state after the check",
+  );
+  return "allowed";
+}
+
 for (const { name, limitsArbitrary, numRuns } of POLICIES) {
   test(`${name}: allowed exactly at retryAfterMs, denied one millisecond before`, async () => {
-    let waited = 0;
-    let impossibleCosts = 0;
+    const coverage = { allowed: 0, waited: 0, impossible: 0 };
     await fc.assert(
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
         const smallestLimit = Math.min(...limits.map(numbersOf).map(({ limit }) => limit));
         replay(traffic, limits[0]!, key.clock, (cost) => {
-          const decision = key.check(cost);
-          assert.equal(decision.retryAfterMs === 0, decision.allowed);
-          assert.equal(decision.retryAfterMs === null, cost > smallestLimit);
-          if (decision.allowed) return;
-          if (decision.retryAfterMs === null) {
-            impossibleCosts += 1;
-            return;
-          }
-
-          key.clock.advanceMs(decision.retryAfterMs - 1);
-          assert.equal(key.peek(cost).allowed, false, "1 ms before");
-          key.clock.advanceMs(1);
-          assert.equal(key.check(cost).allowed, true, "at retryAfterMs");
-          waited += 1;
+          const outcome = verifyRetry(key, cost, smallestLimit);
+          coverage[outcome] += 1;
         });
       }),
       { numRuns },
     );
 
-    assert.ok(waited > numRuns, `${waited} denials were waited for`);
-    assert.ok(impossibleCosts > numRuns / 4, `${impossibleCosts} costs were above the limit`);
+    assert.ok(
+      coverage.waited > numRuns && coverage.impossible > numRuns / 4,
+      JSON.stringify(coverage),
+    );
   });
 
   test(`${name}: a peek returns the same decision as a check, and takes nothing`, async () => {
@@ -77,28 +118,9 @@ for (const { name, limitsArbitrary, numRuns } of POLICIES) {
     await fc.assert(
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
-        replay(traffic, limits[0]!, key.clock, (cost) => {
-          // A permit costs at least one unit.
-          if (cost === 0) return;
-          const peeked = key.peek(cost);
-          assert.deepEqual(key.peek(cost), peeked);
-
-          const checked = key.check(cost);
-          if (!peeked.allowed) {
-            assert.deepEqual(checked, peeked);
-            coverage.denied += 1;
-            return;
-          }
-
-          assert.equal(checked.allowed, true);
-          assert.equal(checked.delayMs, peeked.delayMs);
-          const afterwards = key.peek(0);
-          assert.deepEqual(
-            { ...afterwards, delayMs: checked.delayMs },
-            checked,
-            "the state after the check",
-          );
-          coverage.allowed += 1;
+        replayPositiveCosts(traffic, limits[0]!, key, (cost) => {
+          const outcome = verifyPeek(key, cost);
+          coverage[outcome] += 1;
         });
       }),
       { numRuns: numRuns / 2 },
@@ -108,14 +130,35 @@ for (const { name, limitsArbitrary, numRuns } of POLICIES) {
   });
 }
 
+/** Runs a history on an open key, and waits out each denial. Returns the number of those waits. */
+function verifyWaitsUs(limit: Limit, traffic: readonly Burst[]): number {
+  const key = createOpenKey(limit);
+  let now = START_US;
+  let waits = 0;
+  for (const [index, burst] of traffic.entries()) {
+    now = instantOf(burst, limit, now);
+    const cost = costOf(burst, limit);
+    for (let time = 0; time < burst.times; time += 1) {
+      if (key.take(now, cost, `p${index}.${time}`)) continue;
+      const waitUs = key.waitUs(now, cost);
+      if (waitUs === Number.POSITIVE_INFINITY) break;
+
+      assert.notEqual(key.waitUs(now + waitUs - 1, cost), 0, "a microsecond before");
+      now += waitUs;
+      assert.equal(key.waitUs(now, cost), 0);
+      waits += 1;
+    }
+  }
+  return waits;
+}
+
 for (const algorithm of ALGORITHMS) {
   test(`${algorithm}: allows exactly the costs up to the remaining units of a peek`, async () => {
     const coverage = { allowed: 0, denied: 0 };
     await fc.assert(
       fc.property(hardLimitOf(algorithm), trafficArbitrary, (limit, traffic) => {
         const key = createTestKey([limit]);
-        replay(traffic, limit, key.clock, (cost) => {
-          if (cost === 0) return;
+        replayPositiveCosts(traffic, limit, key, (cost) => {
           const { remaining } = key.peek(0);
           const decision = key.check(cost);
           assert.equal(decision.allowed, cost <= remaining);
@@ -133,21 +176,7 @@ for (const algorithm of ALGORITHMS) {
     let waited = 0;
     await fc.assert(
       fc.property(hardLimitOf(algorithm), trafficArbitrary, (limit, traffic) => {
-        const key = createOpenKey(limit);
-        let now = START_US;
-        traffic.forEach((burst, index) => {
-          now = instantOf(burst, limit, now);
-          const cost = costOf(burst, limit);
-          for (let time = 0; time < burst.times; time += 1) {
-            if (key.take(now, cost, `p${index}.${time}`)) continue;
-            const wait = key.waitUs(now, cost);
-            if (wait === Number.POSITIVE_INFINITY) return;
-            assert.notEqual(key.waitUs(now + wait - 1, cost), 0, "a microsecond before");
-            now += wait;
-            assert.equal(key.waitUs(now, cost), 0);
-            waited += 1;
-          }
-        });
+        waited += verifyWaitsUs(limit, traffic);
       }),
       { numRuns: 150 },
     );
@@ -155,16 +184,14 @@ for (const algorithm of ALGORITHMS) {
     assert.ok(waited > 150, `${waited} denials were waited for`);
   });
 
-  test(`${algorithm}: a key is as unused exactly at resetAfterMs, and lacks a unit a millisecond before`, async () => {
+  test(`${algorithm}: a key equals a new one exactly at resetAfterMs, and lacks a unit 1 ms before`, async () => {
     let usedKeys = 0;
     let allowedAfterReset = 0;
     const historiesArbitrary = fc.tuple(trafficArbitrary, trafficArbitrary);
     await fc.assert(
       fc.property(hardLimitOf(algorithm), historiesArbitrary, (limit, [before, later]) => {
         const key = createTestKey([limit]);
-        replay(before, limit, key.clock, (cost) => {
-          if (cost > 0) key.check(cost);
-        });
+        replayPositiveCosts(before, limit, key, (cost) => key.check(cost));
 
         const { resetAfterMs, remaining } = key.peek(0);
         assert.equal(resetAfterMs === 0, remaining === numbersOf(limit).limit);
@@ -199,8 +226,7 @@ function assertSameAnswers(
   freshKey: TestKey,
 ): number {
   let allowed = 0;
-  replay(traffic, limit, key.clock, (cost) => {
-    if (cost === 0) return;
+  replayPositiveCosts(traffic, limit, key, (cost) => {
     const answer = withoutKey(key.check(cost));
     assert.deepEqual(withoutKey(freshKey.check(cost)), answer);
     if (answer.allowed) allowed += 1;
@@ -210,10 +236,10 @@ function assertSameAnswers(
 
 test("mixed: after the longest reset of all limits, a key decides like an unused one", async () => {
   let allowed = 0;
-  const mixed = fc.array(checkedLimit, { minLength: 2, maxLength: 4 }).map(nameTwins);
+  const mixesWithoutPermits = mixesOf(checkedLimit);
   const historiesArbitrary = fc.tuple(trafficArbitrary, trafficArbitrary);
   await fc.assert(
-    fc.property(mixed, historiesArbitrary, (limits, [before, later]) => {
+    fc.property(mixesWithoutPermits, historiesArbitrary, (limits, [before, later]) => {
       const key = createTestKey(limits);
       // All limits take the same units, so each limit alone gives its own reset time.
       const singleLimitKeys = limits.map((limit) => createOpenKey(limit));

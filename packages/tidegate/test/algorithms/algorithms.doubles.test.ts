@@ -1,6 +1,5 @@
 // The algorithms calculate in doubles, which lie a quarter apart at today's 1.7e15 microseconds. These tests look for
-// rounding errors with the largest limit (999 trillion units), windows of a century, and long runs. The tests of the
-// buckets do the same for them.
+// rounding errors with the largest limit (999 trillion units), windows of a century, and long runs.
 //
 // A sliding window is most at risk, because it "weighs" the previous window: units × time left / window, rounded up. An
 // "open key" runs an algorithm without a store, and shows its state and its waits in microseconds.
@@ -37,7 +36,18 @@ function setCounts(key: OpenKey, windowUs: number, counts: { current: number; pr
   return startUs + windowUs;
 }
 
-/** A counter with units in the previous window, and the remaining time of its window. */
+const TRILLION = 1_000_000_000_000n;
+
+/** Shortens the time left in a window to the nearest at which a whole number of the previous `units` counts. */
+function roundToWholeUnits(
+  leftUs: bigint,
+  { units, windowUs }: { units: number; windowUs: number },
+): number {
+  const wholeUnits = (BigInt(units) * leftUs) / BigInt(windowUs);
+  return Number((wholeUnits * BigInt(windowUs)) / BigInt(units));
+}
+
+/** The units of the previous window, and the time that is left of the current one. */
 const previousWindowArbitrary = fc
   .record({
     windowMs: fc.oneof(
@@ -51,17 +61,16 @@ const previousWindowArbitrary = fc
       fc.integer({ min: 1, max: MAX_UNITS }),
       fc.integer({ min: MAX_UNITS - 100, max: MAX_UNITS }),
     ),
-    /** The share of the window that is left, in trillionths. */
-    part: fc.bigInt({ min: 0n, max: 1_000_000_000_000n }),
+    trillionthsLeft: fc.bigInt({ min: 0n, max: TRILLION }),
     /** Distance from an instant at which a whole number of units counts. Rounding errors show there. */
     offsetUs: fc.option(fc.integer({ min: -2, max: 2 })),
   })
-  .map(({ windowMs, units, part, offsetUs }) => {
+  .map(({ windowMs, units, trillionthsLeft, offsetUs }) => {
     const windowUs = windowMs * 1_000;
-    const leftUs = (BigInt(windowUs) * part) / 1_000_000_000_000n;
+    const leftUs = (BigInt(windowUs) * trillionthsLeft) / TRILLION;
     if (offsetUs === null) return { windowMs, units, leftUs: Number(leftUs) };
-    const wholeUnits = (BigInt(units) * leftUs) / BigInt(windowUs);
-    const nearWholeUs = Number((wholeUnits * BigInt(windowUs)) / BigInt(units)) + offsetUs;
+
+    const nearWholeUs = roundToWholeUnits(leftUs, { units, windowUs }) + offsetUs;
     return { windowMs, units, leftUs: Math.min(Math.max(nearWholeUs, 0), windowUs) };
   });
 
@@ -102,53 +111,49 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
   );
 });
 
+/** The cost, the current count and the limit, each relative to the units of the previous window. */
+const proportionsArbitrary = fc.record({
+  costThousandths: fc.integer({ min: 1, max: 1_000 }),
+  currentQuarters: fc.nat(3),
+  limitAbove: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 1_000 })),
+});
+
 test("sliding window: waits are exact to the microsecond, for all numbers", async () => {
   let waited = 0;
-  const askedArbitrary = fc.record({
-    /** Of the limit, in thousandths. */
-    cost: fc.integer({ min: 1, max: 1_000 }),
-    /** Units taken in this window, in quarters of the limit. */
-    taken: fc.nat(3),
-    /** Difference between the limit and the units of the previous window. */
-    more: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 1_000 })),
-  });
 
   await fc.assert(
-    fc.property(
-      previousWindowArbitrary,
-      askedArbitrary,
-      (previousWindow, { cost, taken, more }) => {
-        const { windowMs, units, leftUs } = previousWindow;
-        const limit = slidingWindow({
-          limit: Math.min(units + more, MAX_UNITS),
-          window: `${windowMs}ms`,
-        });
-        const key = createOpenKey(limit);
-        const counts = { current: Math.floor((units * taken) / 4), previous: units };
-        const endUs = setCounts(key, numbersOf(limit).windowUs, counts);
-        const now = endUs - Math.max(leftUs, 1);
+    fc.property(previousWindowArbitrary, proportionsArbitrary, (previousWindow, proportions) => {
+      const { windowMs, units, leftUs } = previousWindow;
+      const { costThousandths, currentQuarters, limitAbove } = proportions;
+      const limit = slidingWindow({
+        limit: Math.min(units + limitAbove, MAX_UNITS),
+        window: `${windowMs}ms`,
+      });
+      const key = createOpenKey(limit);
+      const counts = { current: Math.floor((units * currentQuarters) / 4), previous: units };
+      const endUs = setCounts(key, numbersOf(limit).windowUs, counts);
+      const now = endUs - Math.max(leftUs, 1);
 
-        // Check the first of two costs that has to wait.
-        const part = Math.min(Math.ceil((units * cost) / 1_000), units);
-        for (const asked of [part, Math.max(limit.limit - units, 1)]) {
-          const wait = key.waitUs(now, asked);
-          assert.ok(wait >= 0);
-          if (wait === 0) continue;
-          assert.notEqual(key.waitUs(now + wait - 1, asked), 0, "a microsecond before");
-          assert.equal(key.waitUs(now + wait, asked), 0);
-          assert.ok(key.used(now + wait) + asked <= limit.limit);
-          waited += 1;
-          return;
-        }
-      },
-    ),
+      // If the drawn cost is allowed at once, try a second one.
+      const drawnCost = Math.min(Math.ceil((units * costThousandths) / 1_000), units);
+      const secondCost = Math.max(limit.limit - units, 1);
+      const cost = key.waitUs(now, drawnCost) === 0 ? secondCost : drawnCost;
+      const waitUs = key.waitUs(now, cost);
+      assert.ok(waitUs >= 0);
+      if (waitUs === 0) return;
+
+      assert.notEqual(key.waitUs(now + waitUs - 1, cost), 0, "a microsecond before");
+      assert.equal(key.waitUs(now + waitUs, cost), 0);
+      assert.ok(key.used(now + waitUs) + cost <= limit.limit);
+      waited += 1;
+    }),
     {
       numRuns: sized(3_000, 750),
       // The estimate of the remaining time comes out a microsecond too high.
       examples: [
         [
           { windowMs: 1_641_887_133_002, units: 121, leftUs: 1_200_000_000_000_000 },
-          { cost: 347, taken: 0, more: 0 },
+          { costThousandths: 347, currentQuarters: 0, limitAbove: 0 },
         ],
       ],
     },
@@ -201,7 +206,7 @@ const LONG_RUNS: [name: string, limit: Limit, total: number][] = [
   // After the first window, the previous one always holds back a unit.
   ["sliding window", slidingWindow({ limit: 3, window: "7ms" }), 3 + 2 * (WINDOWS - 1)],
   ["sliding log", slidingLog({ limit: 3, window: "7ms" }), 3 * WINDOWS],
-  // Two at once, and then 3 in each 7 ms.
+  // Two at once, and then 3 in each 7 ms. The last of those is due just as the run ends, and so is not taken.
   ["leaky bucket", leakyBucket({ queue: 1, rate: "3/7ms" }), 2 + 3 * WINDOWS - 1],
 ];
 

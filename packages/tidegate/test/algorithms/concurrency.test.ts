@@ -80,23 +80,32 @@ runPermitSteps(
   ],
 );
 
-interface Step {
-  /** How long after the step before, in thousandths of a ttl, and microseconds more. */
-  readonly thousandths: number;
-  readonly us: number;
+// Properties
+
+/** One turn of a random history: a pause, perhaps a step of the clock, and a call. */
+interface Turn {
+  /** The pause, in thousandths of a ttl, and microseconds more. */
+  readonly pauseThousandths: number;
+  readonly pauseUs: number;
   readonly act: "acquire" | "release" | "extend" | "pass";
   /** Index of the permit, and its units. */
   readonly id: number;
   readonly cost: number;
-  /** A step of the clock, in thousandths of a ttl. Mostly it is 0. */
-  readonly stepped: number;
+  /** In thousandths of a ttl. Mostly it is 0, and the first property ignores it. */
+  readonly clockStepThousandths: number;
 }
 
-const stepsArbitrary = fc.array(
+const ID_COUNT = 12;
+
+const turnsArbitrary: fc.Arbitrary<Turn[]> = fc.array(
   fc.record({
-    thousandths: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 400 }), fc.constant(1_000)),
-    us: fc.integer({ min: 0, max: 2 }),
-    act: fc.constantFrom<Step["act"][]>(
+    pauseThousandths: fc.oneof(
+      fc.constant(0),
+      fc.integer({ min: 0, max: 400 }),
+      fc.constant(1_000),
+    ),
+    pauseUs: fc.integer({ min: 0, max: 2 }),
+    act: fc.constantFrom<Turn["act"][]>(
       "acquire",
       "acquire",
       "acquire",
@@ -104,15 +113,18 @@ const stepsArbitrary = fc.array(
       "extend",
       "pass",
     ),
-    id: fc.nat(11),
+    id: fc.nat(ID_COUNT - 1),
     cost: fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 5 })),
-    stepped: fc.oneof(
+    clockStepThousandths: fc.oneof(
       { arbitrary: fc.constant(0), weight: 3 },
       { arbitrary: fc.integer({ min: -3_000, max: 3_000 }), weight: 1 },
     ),
   }),
   { minLength: 1, maxLength: 40, size: "max" },
 );
+
+const pauseUsOf = (turn: Turn, ttlUs: number) =>
+  Math.floor((turn.pauseThousandths * ttlUs) / 1_000) + turn.pauseUs;
 
 const ruleArbitrary = fc.record({
   limit: fc.integer({ min: 1, max: 8 }),
@@ -155,8 +167,8 @@ const unitsOf = (held: ReadonlyMap<number, Held>) => {
 /** Picks the id of a held permit, or sometimes one that may not be held. */
 function pickId(held: ReadonlyMap<number, Held>, id: number): number {
   const ids = [...held.keys()];
-  // Ids are drawn from 0 to 11, so a quarter of them is used as it is.
-  return id < 9 && ids.length > 0 ? ids[id % ids.length]! : id;
+  const prefersHeld = id < 0.75 * ID_COUNT;
+  return prefersHeld && ids.length > 0 ? ids[id % ids.length]! : id;
 }
 
 /** Returns when `missing` units are back if no permit is released. */
@@ -179,18 +191,6 @@ function dropExpired(held: Map<number, Held>, nowUs: number): number {
   return sizeBefore - held.size;
 }
 
-/** Asserts that a peek reports the units of the held permits, and the end of the last one. */
-function assertStatusMatches(
-  status: Decision,
-  held: ReadonlyMap<number, Held>,
-  limit: number,
-  nowUs: number,
-): void {
-  assert.equal(status.remaining, limit - unitsOf(held));
-  const lastEndUs = Math.max(nowUs, ...[...held.values()].map(({ endsUs }) => endsUs));
-  assert.equal(status.resetAfterMs, Math.ceil((lastEndUs - nowUs) / 1_000));
-}
-
 /** Asserts that the random histories have met each situation often enough. */
 function assertCovered(coverage: Record<string, number>): void {
   for (const [what, count] of Object.entries(coverage)) {
@@ -198,47 +198,71 @@ function assertCovered(coverage: Record<string, number>): void {
   }
 }
 
+/** Creates a key and its model. Each call runs on both, asserts that they agree, and is counted in `coverage`. */
+function createModelledKey(
+  { limit, ttl }: { limit: number; ttl: number },
+  coverage: Record<"denied" | "expired" | "extended" | "full", number>,
+) {
+  const { clock, acquire, change, peek } = createPermitKey(concurrency({ limit, ttl: `${ttl}ms` }));
+  const ttlUs = 1_000 * ttl;
+  const held = new Map<number, Held>();
+  const msUntil = (us: number) => Math.ceil((us - clock.now()) / 1_000);
+
+  return {
+    pause(turn: Turn): void {
+      clock.setUs(clock.now() + pauseUsOf(turn, ttlUs));
+      coverage.expired += dropExpired(held, clock.now());
+    },
+
+    acquire({ id, cost }: Turn): void {
+      const isAlreadyHeld = held.has(id);
+      const missing = unitsOf(held) + cost - limit;
+      const { decision, done } = acquire(id, cost);
+      assert.equal(done, isAlreadyHeld || missing <= 0);
+
+      if (done && !isAlreadyHeld) held.set(id, { cost, endsUs: clock.now() + ttlUs });
+      if (!done && cost <= limit) {
+        assert.equal(decision.retryAfterMs, msUntil(whenUnitsReturn(held, missing)));
+        coverage.denied += 1;
+      }
+    },
+
+    release(turn: Turn): void {
+      const id = pickId(held, turn.id);
+      assert.equal(change("release", id).done, held.has(id));
+      held.delete(id);
+    },
+
+    extend(turn: Turn): void {
+      const id = pickId(held, turn.id);
+      assert.equal(change("extend", id).done, held.has(id));
+
+      const permit = held.get(id);
+      if (permit === undefined) return;
+      permit.endsUs = clock.now() + ttlUs;
+      coverage.extended += 1;
+    },
+
+    peek(): void {
+      const { remaining, resetAfterMs } = peek(0);
+      const lastEndUs = Math.max(clock.now(), ...[...held.values()].map(({ endsUs }) => endsUs));
+      assert.equal(remaining, limit - unitsOf(held));
+      assert.equal(resetAfterMs, msUntil(lastEndUs));
+      if (remaining === 0) coverage.full += 1;
+    },
+  };
+}
+
 test("concurrency: a permit is held until its release or the end of its ttl; never more than the limit", async () => {
   const coverage = { denied: 0, expired: 0, extended: 0, full: 0 };
 
   await fc.assert(
-    fc.property(ruleArbitrary, stepsArbitrary, (rule, steps) => {
-      const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
-      const ttlUs = numbersOf(limit).windowUs;
-      const { clock, acquire, change, peek } = createPermitKey(limit);
-      const held = new Map<number, Held>();
-
-      for (const { thousandths, us, act, id, cost } of steps) {
-        clock.setUs(clock.now() + Math.floor((thousandths * ttlUs) / 1_000) + us);
-        const now = clock.now();
-        coverage.expired += dropExpired(held, now);
-
-        const endsUs = now + ttlUs;
-        if (act === "acquire") {
-          const isAlreadyHeld = held.has(id);
-          const missing = unitsOf(held) + cost - rule.limit;
-          const { decision, done } = acquire(id, cost);
-          assert.equal(done, isAlreadyHeld || missing <= 0);
-          if (done && !isAlreadyHeld) held.set(id, { cost, endsUs });
-          else if (!done && cost <= rule.limit) {
-            const waitUs = whenUnitsReturn(held, missing) - now;
-            assert.equal(decision.retryAfterMs, Math.ceil(waitUs / 1_000));
-            coverage.denied += 1;
-          }
-        } else if (act !== "pass") {
-          const permitId = pickId(held, id);
-          const { done } = change(act, permitId);
-          assert.equal(done, held.has(permitId));
-          if (act === "release") held.delete(permitId);
-          else if (done) {
-            held.get(permitId)!.endsUs = endsUs;
-            coverage.extended += 1;
-          }
-        }
-
-        const status = peek(0);
-        assertStatusMatches(status, held, rule.limit, now);
-        if (status.remaining === 0) coverage.full += 1;
+    fc.property(ruleArbitrary, turnsArbitrary, (rule, turns) => {
+      const key = createModelledKey(rule, coverage);
+      for (const turn of turns) {
+        key.pause(turn);
+        if (turn.act !== "pass") key[turn.act](turn);
+        key.peek();
       }
     }),
     { numRuns: sized(600, 150) },
@@ -251,7 +275,7 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
   const coverage = { steppedBack: 0, kept: 0, waited: 0 };
 
   await fc.assert(
-    fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, allowsStepsForward) => {
+    fc.property(ruleArbitrary, turnsArbitrary, fc.boolean(), (rule, turns, allowsStepsForward) => {
       const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
       const ttlUs = numbersOf(limit).windowUs;
       const { clock, acquire, change, peek } = createPermitKey(limit);
@@ -262,18 +286,20 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
       let trueUs = 0;
       let lastId = 0;
 
-      for (const { thousandths, us, act, id, cost, stepped } of steps) {
-        const passedUs = Math.floor((thousandths * ttlUs) / 1_000) + us;
+      for (const turn of turns) {
+        const { act, id, cost, clockStepThousandths } = turn;
+        const passedUs = pauseUsOf(turn, ttlUs);
         trueUs += passedUs;
         clock.setUs(clock.now() + passedUs);
 
         const before = remainingAfterDenial();
-        const stepUs = Math.floor((stepped * ttlUs) / 1_000);
+        const stepUs = Math.floor((clockStepThousandths * ttlUs) / 1_000);
         if (stepUs < 0 || allowsStepsForward) clock.setUs(clock.now() + stepUs);
         const remaining = remainingAfterDenial();
         if (stepUs <= 0) assert.equal(remaining, before, "a step back frees nothing");
         if (stepUs < 0 && remaining < rule.limit) coverage.steppedBack += 1;
 
+        // This property makes no extensions: such a turn passes.
         dropExpired(held, trueUs);
         if (act === "acquire") {
           lastId += 1;

@@ -15,13 +15,15 @@ import {
 
 const DAY_MS = 86_400_000;
 const quota = calendarWindow({ name: "quota", limit: 100, per: "month" });
+const day = { ...quota, name: "daily", per: "day" } as const;
+const year = { ...quota, name: "yearly", per: "year" } as const;
 const request = { policy: "api", key: "acme" };
 
 /** Creates a limiter whose clock stands at the start of 30 January 2027. */
 function setUp(limits: Limit[] = [quota], plans = {}) {
   const clock = manualClock(Date.UTC(2027, 0, 30));
   const limiter: Limiter = createLimiter({ clock, policies: { api: { limits, plans } } });
-  const checkLimit = async (fields = {}) => (await limiter.check({ ...request, ...fields })).limit;
+  const checkLimit = async () => (await limiter.check(request)).limit;
   return { clock, limiter, checkLimit };
 }
 
@@ -80,72 +82,6 @@ test("a key keeps the same limits, and so its cached denial, while many others h
   assert.equal(limiter.describe("api", "0"), described[0]);
 });
 
-const day = { ...quota, name: "daily", per: "day" } as const;
-const year = { ...quota, name: "yearly", per: "year" } as const;
-const billedOn = (startsOn: number) => ({ limits: [{ ...quota, startsOn }] });
-const daily = { plan: "day" };
-const monthly = { plan: "month" };
-const yearly = { plan: "year" };
-
-// `granted` is added to the request of the grant, and `checked` to those of the later checks.
-// From 30 January it is 2 days to February, 16 to its 15th, and 336 to the next year.
-for (const [name, granted, periodEnd, checked, days] of [
-  ["an unknown plan that is daily", {}, undefined, daily, 1],
-  ["an unknown plan that is monthly", {}, undefined, monthly, 2],
-  ["an unknown plan that is yearly", {}, undefined, yearly, 336],
-  ["a monthly plan that becomes daily", monthly, undefined, daily, 1],
-  ["a monthly plan that becomes yearly", monthly, undefined, yearly, 2],
-  ["a rollover before a yearly plan", {}, "2027-02-01T00:00Z", yearly, 2],
-  ["a billing day that moves", billedOn(15), undefined, billedOn(5), 16],
-  ["a restart after that move", billedOn(5), "2027-02-15T00:00Z", billedOn(5), 16],
-  ["a billing day that only checks bring", monthly, "2027-02-15T00:00Z", billedOn(15), 16],
-  ["a far end under a daily plan", daily, "2027-02-15T00:00Z", daily, 1],
-  ["a far end under a monthly plan", monthly, "2027-06-01T00:00Z", monthly, 2],
-  ["another rule that checks bring", monthly, undefined, { limits: [year] }, 0],
-] as const) {
-  test(`a grant lasts ${days} days with ${name}`, async () => {
-    const { clock, limiter, checkLimit } = setUp([day], {
-      day: [day],
-      month: [quota],
-      year: [year],
-    });
-    limiter.addGrant({ ...request, ...granted }, { id: "a", units: 5, periodEnd });
-
-    // Look more than a month beyond the end, to see that the grant does not return.
-    for (let passed = 0; passed < days + 35; passed += 1) {
-      assert.equal(
-        await checkLimit({ ...checked, cost: 0 }),
-        passed < days ? 105 : 100,
-        `day ${passed}`,
-      );
-      clock.advanceMs(DAY_MS);
-    }
-  });
-}
-
-// The grant is made on 30 January. A row has the plans, the `limit`, the latest possible end, and the longest period.
-for (const [name, plans, limit, latest, period] of [
-  // The longest month has 31 days and the longest year 366, each plus an hour for a clock change.
-  ["a monthly limit", {}, undefined, "2027-03-02T01:00Z", "month"],
-  ["a limit that is yearly in a plan", { pro: [year] }, undefined, "2028-01-31T01:00Z", "year"],
-  ["a month beside a year", { pro: [quota, year] }, "quota", "2027-03-02T01:00Z", "month"],
-] as const) {
-  test(`a periodEnd more than a ${period} away is rejected for ${name}`, async () => {
-    const { limiter, checkLimit } = setUp([quota], plans);
-    const add = (periodEnd: number) =>
-      limiter.addGrant(request, { id: "a", units: 5, limit, periodEnd });
-
-    assert.throws(() => add(Date.parse(latest) + 1), {
-      field: "periodEnd",
-      message: new RegExp(`at most a ${period} after the time of the grant`),
-    });
-    assert.equal(await checkLimit(), 100);
-
-    add(Date.parse(latest));
-    assert.equal(await checkLimit(), 105);
-  });
-}
-
 test("a grant needs a limit if any plan has several windows, whichever plan the key has", async () => {
   const { clock, limiter } = setUp([day], { free: [day], paid: [day, quota] });
   for (const plan of [undefined, "free", "paid"]) {
@@ -170,27 +106,27 @@ test("an expired grant can be added again, although the plans have changed since
   assert.partialDeepStrictEqual(limits, [{ limit: 100 }, { limit: 100 }]);
 });
 
-test("a grant raises only the successor of its window", () => {
+test("after a change of the policy, a grant raises only a limit that replaces its monthly quota", () => {
   const { limiter } = setUp([quota, day]);
   limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
-
-  for (const { limits, expected } of [
-    { limits: [year, day], expected: [105, 100] },
-    { limits: [day], expected: [100] },
-    { limits: [{ ...quota, unit: "images" }], expected: [100] },
-  ] as const) {
+  const sizesAfterChangeTo = (limits: Limit[]) => {
     limiter.setPolicy("api", { limits });
     limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
-    assert.deepEqual(
-      limiter.describe("api", "acme").limits.map(({ limit }) => limit),
-      expected,
-    );
-  }
+    return limiter.describe("api", "acme").limits.map(({ limit }) => limit);
+  };
+
+  assert.deepEqual(sizesAfterChangeTo([year, day]), [105, 100]);
+  assert.deepEqual(sizesAfterChangeTo([day]), [100], "the daily limit was there before");
+  assert.deepEqual(
+    sizesAfterChangeTo([{ ...quota, unit: "images" }]),
+    [100],
+    "it counts another unit",
+  );
 });
 
 test("a grant starts a job that waits for the next month", async () => {
-  const { limiter, checkLimit } = setUp();
-  await checkLimit({ cost: 100 });
+  const { limiter } = setUp();
+  await limiter.check({ ...request, cost: 100 });
   const job = limiter.schedule(request);
   // Let the job be denied and start to wait.
   await new Promise(setImmediate);

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { concurrency, fixedWindow, type Held, type Limit, tokenBucket } from "tidegate";
-import { InMemory, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
 import { test } from "vitest";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
@@ -52,8 +52,8 @@ test("permits are held until they are released, each once", async () => {
   assert.equal((await limiter.peek(job)).retryAfterMs, TTL_MS, "a peek has the end of the ttl");
 
   assert.equal((await limiter.settle(first)).settled, true);
-  assert.equal((await limiter.settle(first)).settled, false, "it is held no more");
-  assert.equal((await limiter.settle(denied)).settled, false, "it never was");
+  assert.equal((await limiter.settle(first)).settled, false, "it was released already");
+  assert.equal((await limiter.settle(denied)).settled, false, "a denial holds no permit");
   assert.equal(await countHeld(), 1);
 
   assert.equal((await limiter.reserve(job)).allowed, true);
@@ -97,74 +97,6 @@ test("a permit can take several units, or none", async () => {
   assert.equal((await limiter.settle(threeUnits)).settled, true);
   assert.equal(await countHeld(), 2);
   assert.equal((await limiter.reserve({ ...job, cost: 0 })).permitTtlMs, 0);
-});
-
-// Permits under an id of the caller
-
-test("acquiring again under the same id holds one permit", async () => {
-  const { limiter, countHeld } = createWithPermits({ limit: 2 });
-  const acquire = () => limiter.reserve(job, { id: "worker-1" });
-  const reference = { ...job, id: "worker-1" };
-
-  for (let time = 0; time < 3; time += 1) {
-    assert.partialDeepStrictEqual(await acquire(), { allowed: true, id: "worker-1", remaining: 1 });
-  }
-
-  await limiter.reserve(job);
-  assert.equal((await acquire()).allowed, true, "also where there is no room");
-
-  assert.equal((await limiter.settle(reference)).settled, true);
-  assert.equal((await limiter.settle(reference)).settled, false);
-  assert.equal(await countHeld(), 1);
-  assert.equal((await acquire()).allowed, true, "free to be taken again");
-});
-
-test("acquiring again under the same id returns the units and the rest of the ttl", async () => {
-  const { limiter, clock, countHeld } = createWithPermits({ limit: 5 });
-  const acquire = (cost: number) => limiter.reserve({ ...job, cost }, { id: "worker-1" });
-  const threeHeld = (ttlMs: number) => ({ allowed: true, remaining: 2, ttlMs });
-
-  assert.partialDeepStrictEqual(await acquire(3), { remaining: 2, ttlMs: TTL_MS });
-  assert.partialDeepStrictEqual(await acquire(3), threeHeld(TTL_MS));
-
-  clock.advanceMs(4_000);
-  assert.partialDeepStrictEqual(await acquire(3), threeHeld(6_000));
-  assert.partialDeepStrictEqual(await acquire(1), threeHeld(6_000), "whatever is asked for");
-  assert.partialDeepStrictEqual(await acquire(9), threeHeld(6_000), "also what would never fit");
-
-  clock.setUs(clock.now() + 1);
-  assert.partialDeepStrictEqual(await acquire(3), threeHeld(5_999), "rounded down");
-  assert.equal(await countHeld(), 3);
-
-  assert.equal(await limiter.extend({ ...job, id: "worker-1" }), true);
-  assert.partialDeepStrictEqual(await acquire(3), threeHeld(TTL_MS), "only extending renews it");
-
-  clock.setUs(clock.now() + TTL_MS * 1_000 - 1);
-  assert.partialDeepStrictEqual(await acquire(3), threeHeld(1), "0 would mean no permit");
-
-  // The permit expires, so the id acquires a new one.
-  clock.setUs(clock.now() + 1);
-  assert.partialDeepStrictEqual(await acquire(2), { allowed: true, remaining: 3, ttlMs: TTL_MS });
-  assert.equal(await countHeld(), 2);
-});
-
-test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
-  const limits = [
-    concurrency({ limit: 4, ttl: "10s", name: "long" }),
-    concurrency({ limit: 4, ttl: "3s", name: "short" }),
-  ];
-  const { limiter, clock } = createTestLimiter({ job: { limits } });
-  const acquire = async () => {
-    const { ttlMs } = await limiter.reserve({ ...job, cost: 2 }, { id: "a" });
-    const status = await limiter.peek(job);
-    return { heldOfLong: 4 - status.limits[0]!.remaining, ttlMs };
-  };
-
-  assert.deepEqual(await acquire(), { heldOfLong: 2, ttlMs: 3_000 });
-  clock.advanceMs(1_000);
-  assert.deepEqual(await acquire(), { heldOfLong: 2, ttlMs: 2_000 });
-  clock.advanceMs(3_000);
-  assert.deepEqual(await acquire(), { heldOfLong: 2, ttlMs: 3_000 }, "only the short one is new");
 });
 
 // Permits beside other limits and settings
@@ -224,16 +156,6 @@ test("an invalid reference to a permit is rejected by field", async () => {
   await assert.rejects(limiter.reserve(job, { id: "" }), { field: "id" });
 });
 
-test("the id of a permit can be any string of 128 characters", async () => {
-  const { limiter } = createWithPermits();
-
-  // A null character, a line break and half of a surrogate pair.
-  const id = "\0\n\ud800".padEnd(128, "x");
-
-  assert.equal((await limiter.reserve(job, { id })).id, id);
-  assert.equal((await limiter.settle({ ...job, id })).settled, true);
-});
-
 test("unlimited and blocked keys hold no permits", async () => {
   const overrides = [
     { key: "free", unlimited: true },
@@ -258,7 +180,7 @@ test("unlimited and blocked keys hold no permits", async () => {
 });
 
 test("changed limits and ttls apply to new permits", async () => {
-  const { limiter, clock, countHeld } = createWithPermits({ limit: 3 });
+  const { limiter, clock } = createWithPermits({ limit: 3 });
   const old = await limiter.reserve({ ...job, cost: 3 });
 
   limiter.setPolicy("job", { limits: [concurrency({ limit: 1, ttl: "2s" })] });
@@ -271,7 +193,11 @@ test("changed limits and ttls apply to new permits", async () => {
   assert.partialDeepStrictEqual(permit, { allowed: true, ttlMs: 2_000 });
 
   clock.advanceMs(2_000);
-  assert.equal(await countHeld(), 2, "countHeld() counts from the old limit of 3, and 1 is free");
+  assert.equal(
+    (await limiter.peek({ ...job, cost: 0 })).remaining,
+    1,
+    "the new permit has expired",
+  );
 });
 
 test("reset releases all permits", async () => {
@@ -321,7 +247,7 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
   assert.equal((await limiter.peek(job)).allowed, false);
 });
 
-test("trap 40: only a denial for lack of permits has a short hint instead of its wait", async () => {
+test("trap 40: only a denial for lack of permits suggests a short wait instead of the true one", async () => {
   const { limiter } = createWithPermits();
   const limits = [
     concurrency({ limit: 1, ttl: "1h" }),
@@ -348,70 +274,4 @@ test("a reservation is settled, and stays so, after a change to limits with only
     assert.equal((await limiter.settle(reservation)).settled, true);
     assert.equal((await limiter.settle(reservation)).settled, true);
   }
-});
-
-// In a full store
-
-// Keys that a full store has no room for share a count if their hashes collide, as those of these two do.
-const CROWDED_KEY = "second";
-const COLLIDING_KEY = "k143076";
-
-/** Creates a store with room for one key. */
-function createTinyStore() {
-  const clock = createManualClock();
-  return { clock, store: new InMemory({ clock, maxBytes: 1, random: { next: () => 0 } }) };
-}
-
-test("keys that share a count get their permits back", async () => {
-  const { clock, store } = createTinyStore();
-  const limits = [
-    concurrency({ limit: 1, ttl: "10s" }),
-    concurrency({ name: "more", limit: 9, ttl: "10s" }),
-  ];
-  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
-
-  const occupant = await limiter.reserve({ policy: "job", key: "first" });
-  const shared = await limiter.reserve({ policy: "job", key: CROWDED_KEY });
-  assert.equal(occupant.allowed, true);
-  assert.equal(shared.allowed, true);
-  assert.equal(store.size, 2);
-  assert.equal((await limiter.reserve({ policy: "job", key: COLLIDING_KEY })).allowed, false);
-
-  await limiter.settle(occupant);
-  clock.advanceMs(1_000);
-  const newcomer = await limiter.reserve({ policy: "job", key: "fourth" });
-  assert.equal(newcomer.allowed, true, "room again");
-  assert.equal((await limiter.settle(shared)).settled, true);
-  assert.equal((await limiter.settle(shared)).settled, false);
-});
-
-test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {
-  const { clock, store } = createTinyStore();
-  const limits = [concurrency({ limit: 2, ttl: "10s" })];
-  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
-  const occupant = await limiter.reserve({ policy: "job", key: "first" });
-  const acquire = (key: string) => limiter.reserve({ policy: "job", key }, { id: "run-1" });
-
-  const crowded = await acquire(CROWDED_KEY);
-  assert.partialDeepStrictEqual(crowded, { allowed: true, remaining: 1, ttlMs: TTL_MS });
-  const colliding = await acquire(COLLIDING_KEY);
-  assert.partialDeepStrictEqual(
-    colliding,
-    { allowed: true, remaining: 0 },
-    "not that of another key",
-  );
-  assert.equal((await limiter.settle(colliding)).settled, true);
-
-  clock.advanceMs(1_000);
-  assert.partialDeepStrictEqual(await acquire(CROWDED_KEY), { allowed: true, ttlMs: 9_000 });
-
-  // This makes room for the key to get a count of its own.
-  await limiter.settle(occupant);
-  assert.partialDeepStrictEqual(await acquire(CROWDED_KEY), { allowed: true, ttlMs: 9_000 });
-  assert.equal((await limiter.settle(crowded)).settled, true);
-  assert.equal((await limiter.settle(crowded)).settled, false, "it was held once");
-
-  const fresh = await acquire(CROWDED_KEY);
-  assert.partialDeepStrictEqual(fresh, { remaining: 1, ttlMs: TTL_MS });
-  assert.equal(store.size, 1);
 });

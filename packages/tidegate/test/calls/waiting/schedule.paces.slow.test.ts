@@ -1,5 +1,5 @@
 // A leaky bucket sets a pace: an even gap between jobs. A job of schedule() takes nothing until it can start. So a job
-// that gives up wastes no slot, and a job that waits for one limit holds nothing of another.
+// that gives up wastes no turn, and a job that waits for one limit holds nothing of another.
 //
 // Jobs ask for the key COMMON, and some also for the key of a host, which has a policy of its own. Each job works for
 // 100 ms.
@@ -64,17 +64,20 @@ function create(
     schedule(COMMON, timeout.signal).catch(() => undefined);
   };
 
-  /** Lets each further command take this long to reach the shared store. */
-  const delayCommands = (delayMs: number) => {
+  /** Lets each further command take this long to reach the shared store, and its answer to return. */
+  const delayStore = ({ outboundMs, returnMs }: { outboundMs: number; returnMs?: number }) => {
     const send = store!.run;
-    store!.run = (command) => sleep(delayMs).then(() => send(command));
+    store!.run = (command) => {
+      const answer = sleep(outboundMs).then(() => send(command));
+      return returnMs === undefined ? answer : answer.finally(() => sleep(returnMs));
+    };
   };
-  return { limiter, store, timer, starts, sleep, schedule, scheduleWithTimeout, delayCommands };
+  return { limiter, timer, starts, schedule, scheduleWithTimeout, delayStore };
 }
 
 for (const storage of STORAGES) {
   describe(`in ${storage}`, () => {
-    test("trap 65: jobs that time out use up no slots", async () => {
+    test("trap 65: jobs that time out use up no turns", async () => {
       const { timer, starts, scheduleWithTimeout } = create(storage, [pace("10/s"), FIVE_PERMITS]);
 
       // 15 jobs a second arrive for 10 s, which is more than the pace.
@@ -173,9 +176,11 @@ for (const storage of STORAGES) {
   });
 }
 
+const MAX_EARLY_MS = 5;
+
 test("a fast pace is reached, at most 5 ms early, with a store that is a millisecond away", async () => {
-  const { timer, starts, schedule, delayCommands } = create("one slot", [pace("500/s")]);
-  delayCommands(1);
+  const { timer, starts, schedule, delayStore } = create("one slot", [pace("500/s")]);
+  delayStore({ outboundMs: 1 });
 
   for (let count = 0; count < 100; count += 1) schedule(COMMON);
   await timer.advanceMs(400);
@@ -184,11 +189,12 @@ test("a fast pace is reached, at most 5 ms early, with a store that is a millise
   // The first job is due after the millisecond to the store, and another one every 2 ms.
   const earlyMs = starts.map((ms, index) => 1 + 2 * index - ms);
   assert.ok(
-    earlyMs.every((ms) => ms >= 0 && ms <= 5),
+    earlyMs.every((ms) => ms >= 0 && ms <= MAX_EARLY_MS),
     earlyMs.join(),
   );
 });
 
+// A round trip takes from a small part of the gap between two jobs to four fifths of it.
 for (const { perSecond, tripMs } of [
   { perSecond: 4, tripMs: 20 },
   { perSecond: 10, tripMs: 20 },
@@ -199,28 +205,23 @@ for (const { perSecond, tripMs } of [
   { perSecond: 40, tripMs: 20 },
 ]) {
   test(`a pace of ${perSecond}/s is kept with a store that is ${tripMs} ms away`, async () => {
-    const { store, timer, starts, sleep, schedule } = create("one slot", [pace(`${perSecond}/s`)]);
-    const send = store!.run;
-    store!.run = (command) =>
-      sleep(tripMs / 2)
-        .then(() => send(command))
-        .finally(() => sleep(tripMs / 2));
+    const { timer, starts, schedule, delayStore } = create("one slot", [pace(`${perSecond}/s`)]);
+    delayStore({ outboundMs: tripMs / 2, returnMs: tripMs / 2 });
 
     for (let count = 0; count <= 3 * perSecond; count += 1) schedule(COMMON);
     await timer.advanceMs(6_000);
 
-    // At the exact pace, the last job starts 3 s after the first.
-    const spanMs = starts[3 * perSecond]! - starts[0]!;
-    assert.ok(spanMs >= 2_995 && spanMs <= 3_200, starts.join());
+    const lateMs = starts[3 * perSecond]! - starts[0]! - 3_000;
+    assert.ok(lateMs >= -MAX_EARLY_MS && lateMs <= 200, starts.join());
   });
 }
 
 test("equal jobs that cannot wait are denied together, and a smaller one still asks", async () => {
-  const { limiter, timer, delayCommands } = create("one slot", [
+  const { limiter, timer, delayStore } = create("one slot", [
     slidingLog({ limit: 3, window: "1h" }),
   ]);
   await limiter.check({ ...COMMON, cost: 2 });
-  delayCommands(20);
+  delayStore({ outboundMs: 20 });
 
   // One unit is left. Twenty jobs want 2, and the last one wants 1.
   const ends: boolean[] = [];

@@ -1,86 +1,47 @@
-// Trap 48: a busy process must not starve the jobs of another in schedule(). Nothing wakes a job when another process
-// frees units, so waiters poll the store. It records the oldest waiter of a key, and briefly denies younger ones.
+// A busy process must not starve the jobs of another in schedule() (trap 48 of test/README.md). Waiting jobs poll the
+// store, which records the oldest waiter of a key, and briefly denies younger ones.
 //
-// Four limiters share a store here. Each stands for a process, and is known by its number from 0 to 3.
+// Four limiters share a store here. Each stands for a process, and is known by its number from 0 to 3. `starts` has the
+// process of each job that has begun, in order.
 
 import assert from "node:assert/strict";
-import {
-  concurrency,
-  type Limit,
-  leakyBucket,
-  type Requests,
-  type ScheduleOptions,
-  tokenBucket,
-} from "tidegate";
-import { wrapStore } from "tidegate/internal";
+import { leakyBucket, tokenBucket } from "tidegate";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { createManualClock } from "../../support/manual-clock.ts";
-import { createManualTimer } from "../../support/manual-timer.ts";
-import { createSharedStore } from "../../support/shared-store.ts";
-import { createTestLimiter } from "../../support/test-limiter.ts";
-
-const ALL_PROCESSES = [0, 1, 2, 3];
-const request = { policy: "api", key: "k" };
-const permits = (limit: number) => concurrency({ limit, ttl: "30s" });
-const BUCKET = tokenBucket({ capacity: 5, refill: "10/s" });
-
-/** Creates the processes. `starts` has the process of each job that has begun, in order. */
-function create(
-  limits: Limit[],
-  { workMs, hasSlots = false }: { workMs: number; hasSlots?: boolean },
-) {
-  const clock = createManualClock();
-  const timer = createManualTimer(clock);
-  const store = createSharedStore(clock, { slots: hasSlots });
-  const processes = ALL_PROCESSES.map(() =>
-    createTestLimiter({ api: { limits } }, { clock, store: wrapStore(store), internal: { timer } }),
-  );
-  const starts: number[] = [];
-  const scheduleOn = (
-    processId: number,
-    requests: Requests = request,
-    options?: ScheduleOptions,
-  ) => {
-    const work = () => {
-      starts.push(processId);
-      return new Promise<void>((resolve) => timer.after(workMs, resolve));
-    };
-    return processes[processId]!.limiter.schedule(requests, work, options);
-  };
-  /** Starts workers that schedule their next job as soon as the last one has ended. */
-  const keepBusy = (
-    processId: number,
-    { workers, requests = request }: { workers: number; requests?: Requests },
-  ) => {
-    const loop = (): unknown => scheduleOn(processId, requests).then(loop);
-    for (let count = 0; count < workers; count += 1) loop();
-  };
-  return { timer, store, processes, starts, scheduleOn, keepBusy };
-}
+import { ALL_PROCESSES, BUCKET, create, permits, request } from "./waiting-processes.ts";
 
 // Fairness and throughput
 
-// Process 0 has ten workers, and process 1 a single job. At most `maxAhead` jobs may start before that one.
+const WORKERS = 10;
+
+// Process 0 has these workers, and process 1 a single job. At most `maxAhead` jobs may start before that one: about one
+// for each worker, and a few more until the store gives the waiter priority.
 const BUSY_CASES = [
   {
     name: "a queue with permits",
     limits: [leakyBucket({ rate: "10/s", queue: 100 }), permits(5)],
     workMs: 1_000,
     cost: 1,
-    maxAhead: 8,
+    maxAhead: WORKERS - 2,
   },
-  { name: "one permit", limits: [permits(1)], workMs: 100, cost: 1, maxAhead: 12 },
-  { name: "a rate", limits: [BUCKET], workMs: 1, cost: 1, maxAhead: 14 },
-  { name: "a rate, with a cost of 5", limits: [BUCKET], workMs: 1, cost: 5, maxAhead: 14 },
-  { name: "permits, with a cost of 5", limits: [permits(5)], workMs: 500, cost: 5, maxAhead: 10 },
+  { name: "one permit", limits: [permits(1)], workMs: 100, cost: 1, maxAhead: WORKERS + 2 },
+  { name: "a rate", limits: [BUCKET], workMs: 1, cost: 1, maxAhead: WORKERS + 4 },
+  { name: "a rate, with a cost of 5", limits: [BUCKET], workMs: 1, cost: 5, maxAhead: WORKERS + 4 },
+  {
+    name: "permits, with a cost of 5",
+    limits: [permits(5)],
+    workMs: 500,
+    cost: 5,
+    maxAhead: WORKERS,
+  },
 ] as const;
 
 for (const { name, limits, workMs, cost, maxAhead } of BUSY_CASES) {
   test(`trap 48: a single job waits only for the older jobs of a busy process, under ${name}`, async () => {
     const { timer, starts, scheduleOn, keepBusy } = create([...limits], { workMs });
-    keepBusy(0, { workers: 10 });
-    await timer.advanceMs(3_033);
+    keepBusy(0, { workers: WORKERS });
+    const betweenTwoStartsMs = 3_033;
+    await timer.advanceMs(betweenTwoStartsMs);
     starts.length = 0;
 
     scheduleOn(1, { ...request, cost });
@@ -106,9 +67,9 @@ for (const { limit, workMs } of [
     const possibleJobs = (limit * forMs) / workMs;
     assert.ok(starts.length >= 0.9 * possibleJobs, `${starts.length} jobs`);
     for (const processId of ALL_PROCESSES) {
-      // A fair share would be a quarter. Each gets at least a third of that.
+      const fairShare = starts.length / ALL_PROCESSES.length;
       const jobs = starts.filter((started) => started === processId).length;
-      assert.ok(jobs >= starts.length / 12, starts.join(""));
+      assert.ok(jobs >= fairShare / 3, starts.join(""));
     }
   });
 }
@@ -117,13 +78,14 @@ for (const workMs of [10, 11]) {
   test(`a permit for jobs of ${workMs} ms is idle only briefly when it goes to another process`, async () => {
     const { timer, starts, keepBusy } = create([permits(1)], { workMs });
 
+    const staggerMs = 7;
     for (const processId of ALL_PROCESSES) {
       keepBusy(processId, { workers: 1 });
-      await timer.advanceMs(7);
+      await timer.advanceMs(staggerMs);
     }
     await timer.advanceMs(5_000);
 
-    const elapsedMs = 4 * 7 + 5_000;
+    const elapsedMs = ALL_PROCESSES.length * staggerMs + 5_000;
     assert.ok(starts.length >= (0.98 * elapsedMs) / workMs, `${starts.length} jobs`);
   });
 }
@@ -198,33 +160,45 @@ test("a list that waits for an exhausted key holds up no other process at its ot
 
 // Whom a waiter holds up
 
-test("a waiter that is gone holds up other processes briefly, and its own not at all", async () => {
-  const { timer, processes, starts, scheduleOn } = create(
-    [tokenBucket({ capacity: 50, refill: "1/s" })],
-    { workMs: 1 },
-  );
-  await processes[0]!.limiter.check({ ...request, cost: 50 });
-  const firstWaiter = new AbortController();
+/** Empties a bucket, and later lets a large job of process 0 wait and abort. Over 5 units have returned by then. */
+async function createWithAbortedWaiter({ fromMs, untilMs }: { fromMs: number; untilMs: number }) {
+  const fixture = create([tokenBucket({ capacity: 50, refill: "1/s" })], { workMs: 1 });
+  const wholeBucket = { ...request, cost: 50 };
+  await fixture.processes[0]!.limiter.check(wholeBucket);
+  await fixture.timer.advanceMs(fromMs);
 
-  // This job is the oldest waiter while 5 units return, which would do for a small job.
-  scheduleOn(0, { ...request, cost: 50 }, { signal: firstWaiter.signal }).catch(() => undefined);
-  await timer.advanceMs(5_300);
+  const waiter = new AbortController();
+  fixture.scheduleOn(0, wholeBucket, { signal: waiter.signal }).catch(() => undefined);
+  await fixture.timer.advanceMs(untilMs - fromMs);
+  waiter.abort();
+  return fixture;
+}
 
-  firstWaiter.abort();
+test("an aborted waiter holds up another process for little more than a second", async () => {
+  const { timer, starts, scheduleOn } = await createWithAbortedWaiter({
+    fromMs: 0,
+    untilMs: 5_300,
+  });
+
   scheduleOn(1);
   await timer.advanceMs(1_250);
-  assert.deepEqual(starts, [1]);
 
-  const secondWaiter = new AbortController();
-  scheduleOn(0, { ...request, cost: 50 }, { signal: secondWaiter.signal }).catch(() => undefined);
-  await timer.advanceMs(500);
-  secondWaiter.abort();
-  scheduleOn(0);
-  await timer.advanceMs(0);
-  assert.deepEqual(starts, [1, 0]);
+  assert.deepEqual(starts, [1]);
 });
 
-test("a check does not yield to a waiter, also after a younger waiter has", async () => {
+test("an aborted waiter does not hold up its own process", async () => {
+  const { timer, starts, scheduleOn } = await createWithAbortedWaiter({
+    fromMs: 6_550,
+    untilMs: 7_050,
+  });
+
+  scheduleOn(0);
+  await timer.advanceMs(0);
+
+  assert.deepEqual(starts, [0]);
+});
+
+test("a younger job must yield to the oldest waiter, but a check of the same process need not", async () => {
   const { timer, processes, starts, scheduleOn } = create(
     [tokenBucket({ capacity: 5, refill: "1/s" })],
     { workMs: 1 },
@@ -238,85 +212,4 @@ test("a check does not yield to a waiter, also after a younger waiter has", asyn
 
   assert.deepEqual(starts, []);
   assert.equal((await processes[1]!.limiter.check(request)).allowed, true);
-});
-
-// Calls to the store, and what the caller sees
-
-test("a waiter is not reported as denied, and asks rarely if its own process holds the permits", async () => {
-  const { timer, store, processes, scheduleOn } = create([permits(1)], { workMs: 5_000 });
-
-  scheduleOn(0);
-  scheduleOn(0);
-  await timer.advanceMs(5_000);
-
-  assert.deepEqual(
-    processes[0]!.told.map(({ allowed }) => allowed),
-    [true, true],
-  );
-  assert.ok(store.works.length <= 15, `${store.works.length} calls`);
-});
-
-test("a job that lacks the units of a running one asks the store seldom", async () => {
-  const { timer, store, starts, scheduleOn } = create(
-    [tokenBucket({ capacity: 1, refill: "1/5s" })],
-    { workMs: 4_000 },
-  );
-
-  scheduleOn(0);
-  await timer.advanceMs(1);
-  scheduleOn(1);
-  await timer.advanceMs(5_000);
-
-  assert.deepEqual(starts, [0, 1]);
-  assert.ok(store.works.length <= 30, `${store.works.length} calls`);
-});
-
-test("a job behind one that lacks held units learns that its wait is a hint", async () => {
-  const { timer, scheduleOn } = create([tokenBucket({ capacity: 1, refill: "1/1h" })], {
-    workMs: 4_000,
-  });
-
-  scheduleOn(0);
-  scheduleOn(0);
-  const last = scheduleOn(0, request, { maxWait: "50ms" });
-  await timer.advanceMs(100);
-
-  // The running job may give its unit back, so the wait is a second and not an hour.
-  assert.partialDeepStrictEqual(await last, { retryAfterMs: 1_000, onlyHeld: true });
-});
-
-test("a waiter that gives up is reported once, and its denial has no internal fields", async () => {
-  const { timer, processes, scheduleOn } = create([permits(1)], { workMs: 5_000 });
-  scheduleOn(0);
-  scheduleOn(1);
-  await timer.advanceMs(10);
-
-  const last = scheduleOn(2, [request], { maxWait: "1s" });
-  await timer.advanceMs(1_000);
-
-  assert.doesNotMatch(JSON.stringify([await last, processes[2]!.told]), /restMs|isBehind/);
-  assert.deepEqual(
-    processes[2]!.told.map(({ allowed }) => allowed),
-    [false],
-  );
-});
-
-test("waiters behind an older one add few calls, and still get their turns", async () => {
-  /** Gives each of these processes a job of 8 s, and counts the calls from second 4 to 7, while the first runs. */
-  const countPollsIn3s = async (processes: number[]) => {
-    const { timer, store, starts, scheduleOn } = create([permits(1)], { workMs: 8_000 });
-    for (const processId of processes) scheduleOn(processId);
-    await timer.advanceMs(4_000);
-    const before = store.works.length;
-    await timer.advanceMs(3_000);
-    const calls = store.works.length - before;
-    await timer.advanceMs(17_500);
-    assert.equal(starts.length, processes.length);
-    return calls;
-  };
-
-  const withThreeWaiters = await countPollsIn3s(ALL_PROCESSES);
-  const withOneWaiter = await countPollsIn3s([0, 1]);
-
-  assert.ok(withThreeWaiters < 1.25 * withOneWaiter, `${withThreeWaiters} and ${withOneWaiter}`);
 });

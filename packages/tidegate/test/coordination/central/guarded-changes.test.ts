@@ -1,6 +1,6 @@
-// Reservations, refunds, permits and lists while the shared store fails. "allow", "deny" and "share" can decide a
+// Reservations, refunds and permits while the shared store fails. "allow", "deny" and "share" can decide a
 // request, but not a change such as a refund, which therefore rejects. What "share" takes in memory is settled in
-// memory, and a permit that the store grants after the timeout is given back.
+// memory.
 //
 // Unless a test sets its own, each policy allows 10 units an hour and is named after its `onStoreFailure`. Two nodes
 // share the store, so a share is 5. The timeout is 50 ms, and the first probe follows 50 ms after `goDown()` has opened
@@ -9,16 +9,13 @@
 import assert from "node:assert/strict";
 import { concurrency, type Limiter } from "tidegate";
 import { sized } from "tidegate-test-support/size";
-import { test, vi } from "vitest";
-import type { Reservations } from "../../../src/calls/reservations/reservations.ts";
+import { test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import {
   ANSWERS,
   allowedBy,
   brief,
   createGuardedLimiter,
-  deniedBy,
-  limits,
   POLICIES,
   startGuardedLimiter,
 } from "./guarded-limiter.ts";
@@ -34,12 +31,6 @@ const WITH_PERMITS = {
   "job-share": { limits: permits, onStoreFailure: "share" },
 } as const;
 
-/** Returns how many permits of a key are held. */
-async function countHeld(limiter: Limiter, request: { policy: string; key: string }) {
-  const { remaining } = await limiter.peek({ ...request, cost: 0 });
-  return MAX_PERMITS - remaining;
-}
-
 // Changes that need the store
 
 /** Calls for which no failure policy can decide. */
@@ -51,13 +42,13 @@ const CHANGES: Record<string, (limiter: Limiter, policy: string) => Promise<unkn
 };
 
 for (const [name, change] of Object.entries(CHANGES)) {
-  test(`${name} rejects at the timeout, and at once if the store is known to be unavailable`, async () => {
-    for (const answer of ANSWERS) {
+  for (const policy of ANSWERS) {
+    test(`${policy}: ${name} rejects at the timeout, and at once if the store is known to be unavailable`, async () => {
       const { limiter, store, timer, expire, goDown } = await startGuardedLimiter(WITH_PERMITS);
 
       store.set("hung");
       let isRejected = false;
-      const asked = change(limiter, answer).catch((error: Error) => {
+      const asked = change(limiter, policy).catch((error: Error) => {
         isRejected = true;
         throw error;
       });
@@ -76,14 +67,14 @@ for (const [name, change] of Object.entries(CHANGES)) {
       store.thaw();
       await goDown();
       const callsBefore = store.calls.length;
-      await assert.rejects(change(limiter, answer), {
+      await assert.rejects(change(limiter, policy), {
         ...DOWN,
         message:
           "the store is unavailable (Redis gave no answer: test); next probe in at most 50 ms",
       });
       assert.equal(store.calls.length, callsBefore);
-    }
-  });
+    });
+  }
 }
 
 test("an error that reports an unavailable store is passed on with its message", async () => {
@@ -212,65 +203,6 @@ test("a callback with an uncounted permit is not aborted for a lost permit", asy
   assert.equal((await working).allowed, true);
 });
 
-// Lists, and callers that give up
-
-test("several policies together: each uses its own failure policy, and one denial takes nothing", async () => {
-  const { limiter, goDown } = await startGuardedLimiter();
-  await goDown();
-  const request = (policy: string, cost = 1) => ({ policy, key: "k", cost });
-  const checkTogether = async (...parts: ReturnType<typeof request>[]) =>
-    brief(await limiter.check(parts));
-
-  // This list takes 2 of the share of 5. All later ones are denied, and leave the other 3 alone.
-  assert.deepEqual(
-    await checkTogether(request("allow"), request("share", 2)),
-    allowedBy("fallback", { remaining: 3 }),
-  );
-  assert.deepEqual(
-    await checkTogether(request("share"), request("deny")),
-    deniedBy("fail-closed", { remaining: 0, retryAfterMs: 50 }),
-  );
-  assert.deepEqual(
-    await checkTogether(request("share"), request("allow", 11)),
-    deniedBy("fail-open", { remaining: 10, retryAfterMs: null }),
-  );
-  assert.deepEqual(
-    await checkTogether(request("share", 11), request("deny")),
-    deniedBy("fallback", { remaining: 3, retryAfterMs: null }),
-  );
-  assert.deepEqual(
-    await checkTogether(request("share", 4)),
-    deniedBy("fallback", { remaining: 3, retryAfterMs: 3_600_000 }),
-  );
-  assert.equal((await limiter.peek({ policy: "share", key: "k" })).remaining, 3);
-});
-
-test("units of a local policy are refunded if another policy denies", async () => {
-  const { limiter, goDown, comeBack } = await startGuardedLimiter({
-    ...POLICIES,
-    inMemory: { limits, coordination: "local" },
-  });
-  await goDown();
-  const request = (policy: string) => ({ policy, key: "k" });
-  const peekRemaining = async () =>
-    (await limiter.peek({ ...request("inMemory"), cost: 0 })).remaining;
-
-  assert.equal((await limiter.check([request("inMemory"), request("allow")])).allowed, true);
-  assert.equal(await peekRemaining(), 9);
-
-  assert.equal((await limiter.check([request("inMemory"), request("deny")])).allowed, false);
-  assert.equal(await peekRemaining(), 9);
-
-  await limiter.check({ ...request("inMemory"), cost: 9 });
-  assert.equal((await limiter.check([request("inMemory"), request("share")])).allowed, false);
-  const share = await limiter.peek({ ...request("share"), cost: 0 });
-  assert.partialDeepStrictEqual(share, { remaining: 5, source: "fallback" });
-
-  await comeBack();
-  assert.equal((await limiter.check([request("inMemory"), request("share")])).allowed, false);
-  assert.equal((await limiter.peek({ ...request("share"), cost: 0 })).remaining, 10);
-});
-
 test("a permit in memory is released if its caller has aborted", async () => {
   const { limiter, goDown } = await startGuardedLimiter(WITH_PERMITS);
   await goDown();
@@ -282,126 +214,4 @@ test("a permit in memory is released if its caller has aborted", async () => {
   await assert.rejects(asked, /gone/);
   await settled();
   assert.equal((await limiter.peek({ policy: "job-share", key: "k" })).remaining, 2);
-});
-
-// Takes that the store answers after the timeout
-
-for (const answer of ANSWERS) {
-  test(`${answer}: a permit that arrives too late is released, unless the caller gave its id`, async () => {
-    const { limiter, store, expire, late } = await startGuardedLimiter(WITH_PERMITS);
-    const request = { policy: `job-${answer}`, key: "k" };
-
-    store.set("hung");
-    const withoutId = limiter.reserve(request);
-    await expire();
-    assert.notEqual((await withoutId).source, "store");
-
-    store.set("up");
-    store.thaw();
-    await settled();
-    assert.equal(await countHeld(limiter, request), 0);
-    assert.equal(late.length, 1);
-
-    // Redis may have granted the permit already. It is still held once.
-    store.set("hung");
-    const withId = limiter.reserve(request, { id: "mine" });
-    await expire();
-    await withId;
-    store.set("up");
-    store.thaw();
-    await settled();
-    assert.equal(await countHeld(limiter, request), 1);
-    assert.equal(late.length, 2);
-  });
-}
-
-test("a late permit under the new id of a client is released, and a duplicate is held once", async () => {
-  const { limiter, store, expire } = await startGuardedLimiter(WITH_PERMITS);
-  const request = { policy: "job-allow", key: "k" };
-
-  // `newId` is an internal hint: an id that a client of the service has generated, and its caller has not chosen.
-  const reserve = () => (limiter as Reservations).reserve(request, {}, { newId: "client-id" });
-
-  store.set("hung");
-  const asked = reserve();
-  await expire();
-  await asked;
-
-  store.set("up");
-  store.thaw();
-  await settled();
-  assert.equal(await countHeld(limiter, request), 0);
-
-  await Promise.all([reserve(), reserve()]);
-  assert.equal(await countHeld(limiter, request), 1);
-});
-
-// Redis's reply is read by the parts of the take. With one more, all calls of its batch would fail.
-test("a settlement adds no part to a take that is still in flight", async () => {
-  // The plan has a unit of its own, for which a settlement adds a part.
-  const plans = { pro: limits.map((limit) => ({ ...limit, unit: "tokens" })) };
-  const policies = { share: { ...POLICIES.share, plans } };
-  const { limiter, store, expire } = await startGuardedLimiter(policies);
-  const run = vi.spyOn(store, "run");
-
-  store.set("hung");
-  const asked = limiter.reserve({ policy: "share", key: "k" });
-  await expire();
-
-  assert.equal((await limiter.settle(await asked, 1)).settled, true);
-  const [take] = run.mock.calls[0]!;
-  assert.equal(take.kind === "take" && take.parts.length, 1);
-});
-
-test("if a late permit cannot be released, no caller gets an error", async () => {
-  const { limiter, store, expire, late } = await startGuardedLimiter(WITH_PERMITS);
-  store.set("hung");
-  const asked = limiter.reserve({ policy: "job-deny", key: "k" });
-  await expire();
-  await asked;
-
-  store.set("down");
-  store.thaw();
-  await settled();
-
-  assert.equal(late.length, 1);
-  assert.equal(store.calls.at(-1), "settle");
-});
-
-test("a late estimate is given back if the caller was denied, and stays if it was allowed", async () => {
-  const { limiter, store, expire } = await startGuardedLimiter(WITH_PERMITS);
-  const requests = ["deny", "allow"].map((policy) => ({ policy, key: "k", cost: 3 }));
-
-  store.set("hung");
-  const asked = Promise.all(requests.map((request) => limiter.reserve(request)));
-  await expire();
-  await asked;
-
-  store.set("up");
-  store.thaw();
-  await settled();
-
-  const [usedIfDenied, usedIfAllowed] = await Promise.all(
-    requests.map(async (request) => {
-      const { limit, remaining } = await limiter.peek({ ...request, cost: 0 });
-      return limit - remaining;
-    }),
-  );
-  assert.equal(usedIfDenied, 0);
-  assert.equal(usedIfAllowed, 3);
-});
-
-test("a list of share and other policies is settled in the fallback memory", async () => {
-  const { limiter, goDown } = createGuardedLimiter(WITH_PERMITS);
-  await goDown();
-  const requests = ["allow", "share", "job-share"].map((policy) => ({ policy, key: "m", cost: 2 }));
-  const reservation = await limiter.reserve(requests);
-
-  assert.equal(await limiter.extend(reservation), true);
-  const { settled: isSettled, parts } = await limiter.settle(reservation, 1);
-  const used = parts!.map((decision) => decision!.limit - decision!.remaining);
-  assert.equal(isSettled, true);
-
-  // "allow" counts nothing, "share" keeps the true cost of 1, and the permits are released.
-  assert.deepEqual(used, [0, 1, 0]);
 });

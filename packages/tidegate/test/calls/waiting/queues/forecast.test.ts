@@ -23,7 +23,9 @@ const LEAKY_BUCKET = leakyBucket({ rate: "5/s", queue: 100 });
 const LIMITS_OF_5_PER_SECOND = [
   LEAKY_BUCKET,
   tokenBucket({ capacity: 5, refill: "5/s" }),
-  ...[fixedWindow, slidingLog, slidingWindow].map((create) => create({ limit: 5, window: "1s" })),
+  ...[fixedWindow, slidingLog, slidingWindow].map((algorithm) =>
+    algorithm({ limit: 5, window: "1s" }),
+  ),
 ];
 
 /** Creates a limiter with these limits for "api". Its other policy, "host", lets a key start one job an hour. */
@@ -44,52 +46,71 @@ function create(...limits: Limit[]) {
   return { ...fixture, schedule };
 }
 
+const BURST_SIZE = 50;
+const BURST_MAX_WAIT_MS = 2_100;
+
+/** Uses up a limit and schedules a burst. 10 ms later come a job that can wait 2 s, and one that can wait 3 s. */
+async function runBurst(limit: Limit) {
+  const {
+    limiter,
+    timer,
+    told: reported,
+    schedule,
+  } = create(limit, concurrency({ limit: 5, ttl: "1m" }));
+  await limiter.check({ ...API, cost: 5 });
+
+  const burst = Array.from({ length: BURST_SIZE }, () =>
+    schedule(API, { maxWaitMs: BURST_MAX_WAIT_MS }),
+  );
+  await timer.advanceMs(10);
+  const impatient = schedule(API, { maxWaitMs: 2_000 });
+  const patient = schedule(API, { maxWaitMs: 3_000 });
+  await timer.advanceMs(4_000);
+
+  const denials = (await Promise.all(burst)).filter(({ allowed }) => !allowed);
+  return { denials, impatient: await impatient, patient: await patient, reported };
+}
+
 for (const limit of LIMITS_OF_5_PER_SECOND) {
-  test(`under a ${limit.algorithm}, late jobs are denied at once and reported`, async () => {
-    const {
-      limiter,
-      timer,
-      told: reported,
-      schedule,
-    } = create(limit, concurrency({ limit: 5, ttl: "1m" }));
-    await limiter.check({ ...API, cost: 5 });
+  test(`${limit.algorithm}: the jobs of a burst whose turn is too late are denied at once`, async () => {
+    const { denials } = await runBurst(limit);
 
-    const burst = Array.from({ length: 50 }, () => schedule(API, { maxWaitMs: 2_100 }));
-    await timer.advanceMs(10);
-    const late = schedule(API, { maxWaitMs: 2_000 });
-    const patient = schedule(API, { maxWaitMs: 3_000 });
-    await timer.advanceMs(4_000);
+    // Two seconds bring 10 units. The leaky bucket is busy with the check for the first second, and then starts only 6
+    // jobs, at 1,000, 1,200, … 2,000 ms.
+    const startedInTime = limit === LEAKY_BUCKET ? 6 : 10;
+    assert.equal(denials.length, BURST_SIZE - startedInTime);
+    for (const { endMs, retryAfterMs } of denials) {
+      assert.equal(endMs, 0);
+      assert.ok(retryAfterMs! > BURST_MAX_WAIT_MS);
+    }
+  });
 
-    // Two seconds bring 10 units, so 40 of the 50 jobs are late. The leaky bucket is busy with the check for the first
-    // second, and then starts only 6 jobs, at 1,000, 1,200, … 2,000 ms.
-    const denials = (await Promise.all(burst)).filter(({ allowed }) => !allowed);
-    assert.equal(denials.length, limit === LEAKY_BUCKET ? 44 : 40);
-    assert.ok(denials.every(({ endMs, retryAfterMs }) => endMs === 0 && retryAfterMs! > 2_100));
-    assert.equal((await late).endMs, 10);
-    assert.equal((await patient).allowed, true);
+  test(`${limit.algorithm}: a job behind a burst is denied at once, unless it can wait for its turn`, async () => {
+    const { impatient, patient } = await runBurst(limit);
+
+    assert.equal(impatient.endMs, 10);
+    assert.equal(patient.allowed, true);
+  });
+
+  test(`${limit.algorithm}: denials by the forecast are reported`, async () => {
+    const { denials, impatient, reported } = await runBurst(limit);
 
     const reportedDenials = reported.filter(({ allowed }) => !allowed);
-    const returnedDenials = [...denials, await late];
     assert.deepEqual(
       reportedDenials.map(({ limitName, retryAfterMs }) => ({ limitName, retryAfterMs })),
-      returnedDenials.map(({ limitName, retryAfterMs }) => ({ limitName, retryAfterMs })),
+      [...denials, impatient].map(({ limitName, retryAfterMs }) => ({ limitName, retryAfterMs })),
     );
   });
 }
 
 const AMPLE_MS = 60_000;
 
-/**
- * Schedules a job for each cost, and returns the time at which each has started, or -1 for a denial.
- * @param turnsMs each job may wait 1 ms longer than its entry. A job without one has ample time.
- */
-async function findStartTimes(limit: Limit, costs: number[], turnsMs: number[] = []) {
+/** Schedules jobs at once, and returns the time at which each has started, or null for a denial. */
+async function findStartTimes(limit: Limit, jobs: { cost: number; maxWaitMs: number }[]) {
   const { timer, schedule } = create(limit);
-  const jobs = costs.map((cost, index) =>
-    schedule({ ...API, cost }, { maxWaitMs: (turnsMs[index] ?? AMPLE_MS) + 1 }),
-  );
+  const decisions = jobs.map(({ cost, maxWaitMs }) => schedule({ ...API, cost }, { maxWaitMs }));
   await timer.advanceMs(AMPLE_MS);
-  return (await Promise.all(jobs)).map(({ allowed, endMs }) => (allowed ? endMs : -1));
+  return (await Promise.all(decisions)).map(({ allowed, endMs }) => (allowed ? endMs : null));
 }
 
 test("a job that can wait until its turn is never denied", () => {
@@ -98,8 +119,14 @@ test("a job that can wait until its turn is never denied", () => {
 
   return fc.assert(
     fc.property(limitArbitrary, costsArbitrary, async (limit, costs) => {
-      const turnsMs = await findStartTimes(limit, costs);
-      assert.deepEqual(await findStartTimes(limit, costs, turnsMs), turnsMs);
+      const patientJobs = costs.map((cost) => ({ cost, maxWaitMs: AMPLE_MS + 1 }));
+      const turnsMs = await findStartTimes(limit, patientJobs);
+
+      const tightJobs = costs.map((cost, index) => {
+        const turnMs = turnsMs[index] ?? null;
+        return { cost, maxWaitMs: turnMs === null ? 0 : turnMs + 1 };
+      });
+      assert.deepEqual(await findStartTimes(limit, tightJobs), turnsMs);
     }),
     { numRuns: sized(100) },
   );

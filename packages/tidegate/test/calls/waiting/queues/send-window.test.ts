@@ -29,6 +29,12 @@ const user = (id: number) => ({ policy: "user", key: `${id}` });
 const range = (length: number) => Array.from({ length }, (_, index) => index);
 
 const ROUND_TRIP_MS = 20;
+
+/** Returns outbound times of 10 ms, except that every nth call takes `slowMs`. */
+const slowCalls = ({ every, slowMs }: { every: number; slowMs: number }) => {
+  return (call: number) => (call % every === 0 ? slowMs : ROUND_TRIP_MS / 2);
+};
+
 const ROOMY_BUCKET = tokenBucket({ capacity: 10_000, refill: "10000/s" });
 
 interface Options extends Partial<PolicyOptions> {
@@ -136,7 +142,7 @@ for (const { name, limits, perSecond } of [
     perSecond: 350,
   },
   {
-    name: "the leaky bucket of the notifications recipe",
+    name: "a leaky bucket with a short queue",
     limits: [leakyBucket({ rate: "100/s", queue: 10 })],
     perSecond: 100,
   },
@@ -183,7 +189,7 @@ test("lists drain at the pace of their common key, wherever it stands in the lis
 test("jobs keep their order if the network delays some calls, so that others come too early", async () => {
   const { timer, started, counts, scheduleMany } = createWorkers(
     [leakyBucket({ rate: "100/s", queue: 10 })],
-    { outboundMs: (call) => (call % 9 === 0 ? 25 : 10) },
+    { outboundMs: slowCalls({ every: 9, slowMs: 25 }) },
   );
 
   scheduleMany(60);
@@ -195,11 +201,11 @@ test("jobs keep their order if the network delays some calls, so that others com
 
 test("jobs with different costs start in order, although their answers overtake each other", async () => {
   const { timer, started, schedule } = createWorkers([ROOMY_BUCKET], {
-    outboundMs: (call) => (call % 7 === 0 ? 18 : 10),
+    outboundMs: slowCalls({ every: 7, slowMs: 18 }),
   });
 
   for (const job of range(200)) schedule({ ...MAIL, cost: 1 + (job % 2) });
-  await timer.advanceMs(400);
+  await timer.advanceMs(20 * ROUND_TRIP_MS);
 
   assert.deepEqual(started, range(200));
 });
@@ -209,12 +215,12 @@ test("an invalid cost rejects its own job, and no other", async () => {
 
   const jobs = range(12).map((job) => schedule({ ...MAIL, cost: job === 5 ? (null as never) : 1 }));
   await assert.rejects(jobs[5]!, { code: "INVALID_REQUEST" });
-  await timer.advanceMs(120);
+  await timer.advanceMs(6 * ROUND_TRIP_MS);
 
   assert.deepEqual(started, range(12).toSpliced(5, 1));
 });
 
-test("small jobs do not pass a large one that the room cannot hold", async () => {
+test("small jobs do not pass a large one that must wait for its units", async () => {
   const { timer, started, schedule } = createWorkers([
     tokenBucket({ capacity: 100, refill: "100/s" }),
   ]);
@@ -227,13 +233,13 @@ test("small jobs do not pass a large one that the room cannot hold", async () =>
 
 // Limits without room
 
-test("jobs beyond the limit do not ask", async () => {
+test("jobs beyond the limit make no calls to the store", async () => {
   const { timer, started, counts, scheduleMany } = createWorkers([
     slidingLog({ limit: 20, window: "1h" }),
   ]);
 
   scheduleMany(100);
-  await timer.advanceMs(130);
+  await timer.advanceMs(6.5 * ROUND_TRIP_MS);
 
   assert.equal(started.length, 20);
   assert.equal(counts.takes, 21, "only the first of the waiting jobs has asked");
@@ -247,7 +253,7 @@ test("competing processes waste fewer calls than they start jobs", async () => {
   );
 
   scheduleMany(2_000);
-  await timer.advanceMs(140);
+  await timer.advanceMs(7 * ROUND_TRIP_MS);
 
   assert.equal(started.length, 200);
   assert.ok(counts.takes - started.length < started.length, `${counts.takes} calls`);
@@ -260,7 +266,7 @@ test("a list that its user's limit denies holds up no other", async () => {
   limiter.reserve({ ...user(50), cost: 3 });
 
   for (const job of range(200)) schedule([MAIL, user(job)]);
-  await timer.advanceMs(250);
+  await timer.advanceMs(12.5 * ROUND_TRIP_MS);
 
   assert.deepEqual(started, range(200).toSpliced(50, 1));
 });
@@ -271,17 +277,18 @@ test("a shadow policy and an unlimited key leave room for all jobs", async () =>
   const { timer, started, schedule } = createWorkers(limits, { shadow: true, overrides });
 
   for (const job of range(200)) schedule([{ ...MAIL, key: job % 2 ? "other" : "smtp" }, user(job)]);
-  await timer.advanceMs(250);
+  await timer.advanceMs(12.5 * ROUND_TRIP_MS);
 
   assert.equal(started.length, 200);
 });
 
-// Jobs that end while they ask
+// Jobs that end while their call to the store is in flight
 
 test("an abort ends only its own job, and returns its permit", async () => {
   const permits = concurrency({ limit: 100, ttl: "30s" });
   // The calls overtake each other, so an aborted job may have used the answer to another job's call.
-  const outboundMs = (call: number) => 15 - (call % 6);
+  const everFasterMs = [15, 14, 13, 12, 11, 10];
+  const outboundMs = (call: number) => everFasterMs[call % everFasterMs.length]!;
   const { timer, started, schedule, limiter } = createWorkers([permits], { outboundMs });
   const aborted: number[] = [];
 
@@ -304,13 +311,14 @@ test("an abort ends only its own job, and returns its permit", async () => {
   assert.equal((await usage).remaining, 100);
 });
 
-test("close() rejects the jobs that ask, and returns their permits", async () => {
+test("close() rejects the jobs whose calls are in flight, and returns their permits", async () => {
   const { timer, started, schedule, limiter } = createWorkers(
     [concurrency({ limit: 100, ttl: "30s" })],
     { processes: 2 },
   );
   const jobs = Promise.allSettled(range(120).map(() => schedule()));
-  await timer.advanceMs(90);
+  const midFlightMs = 4.5 * ROUND_TRIP_MS;
+  await timer.advanceMs(midFlightMs);
 
   const closed = limiter.close();
   await timer.advanceMs(500);

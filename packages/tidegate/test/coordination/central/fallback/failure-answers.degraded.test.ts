@@ -10,51 +10,66 @@ import { test } from "vitest";
 import { denialProblem } from "../../../../src/middleware/core/response/problem-details.ts";
 import { createGuardedLimiter, limits, POLICIES } from "../guarded-limiter.ts";
 
+const IN_MEMORY_LIMIT = 100;
+
 const policies = {
   ...POLICIES,
   shadow: { limits, onStoreFailure: "deny", shadow: true },
-  // The larger limit, so that the store is asked first.
-  inMemory: { limits: [fixedWindow({ limit: 100, window: "1h" })], coordination: "local" },
+  // A list begins with its smallest enforced limit. The others have 10 units, so their store is asked before this.
+  inMemory: {
+    limits: [fixedWindow({ limit: IN_MEMORY_LIMIT, window: "1h" })],
+    coordination: "local",
+  },
   hybrid: { limits, coordination: "hybrid", timeout: 50 },
 } as const;
 
-for (const { policy, source, allowed } of [
-  { policy: "allow", source: "fail-open", allowed: true },
-  { policy: "local", source: "fallback", allowed: true },
-  { policy: "deny", source: "fail-closed", allowed: false },
-  { policy: "shadow", source: "fail-open", allowed: true },
-]) {
-  test(`a request with a part in memory and a part "${policy}" on a dead store is ${source}`, async () => {
-    const { limiter, goDown } = createGuardedLimiter(policies);
-    await goDown();
+// `denial` is the answer after the limit in memory has been used up, with its HTTP status.
+const CASES = [
+  {
+    policy: "allow",
+    allowed: true,
+    source: "fail-open",
+    denial: { source: "fail-open", status: 429 },
+  },
+  {
+    policy: "local",
+    allowed: true,
+    source: "fallback",
+    denial: { source: "fallback", status: 429 },
+  },
+  {
+    policy: "deny",
+    allowed: false,
+    source: "fail-closed",
+    denial: { source: "fail-closed", status: 503 },
+  },
+  // A shadow policy goes last, so the denial does not need its store.
+  {
+    policy: "shadow",
+    allowed: true,
+    source: "fail-open",
+    denial: { source: "local", status: 429 },
+  },
+];
 
-    const listOf = (key: string) => [
-      { policy, key },
-      { policy: "inMemory", key },
-    ];
-    // The name of each call is also its key, so that they do not share a count.
-    const calls = {
-      together: (key: string) => limiter.check(listOf(key)),
-      reserve: (key: string) => limiter.reserve(listOf(key)),
-    };
-    for (const [key, ask] of Object.entries(calls)) {
-      const first = (await ask(key))!;
-      assert.partialDeepStrictEqual(first, { allowed, source }, key);
+for (const { policy, allowed, source, denial } of CASES) {
+  for (const call of ["check", "reserve"] as const) {
+    test(`${call}: a list with a part in memory and a part "${policy}" on a dead store is ${source}`, async () => {
+      const { limiter, goDown } = createGuardedLimiter(policies);
+      const inMemory = { policy: "inMemory", key: "k" };
+      const list = [{ policy, key: "k" }, inMemory];
+      await goDown();
 
-      // Uses up the limit of 100 in memory, of which an allowed list has taken 1.
-      await limiter.check({ policy: "inMemory", key, cost: allowed ? 99 : 100 });
-      const denied = (await ask(key))!;
-      // A shadow policy goes last, so the denial does not need its store.
-      const denialSource = policy === "shadow" ? "local" : source;
-      assert.partialDeepStrictEqual(
-        denied,
-        { allowed: false, source: denialSource },
-        `${key}, denied`,
-      );
-      assert.equal(denialProblem(denied).status, policy === "deny" ? 503 : 429);
-    }
-    await limiter.close();
-  });
+      assert.partialDeepStrictEqual(await limiter[call](list), { allowed, source });
+
+      const taken = allowed ? 1 : 0;
+      await limiter.check({ ...inMemory, cost: IN_MEMORY_LIMIT - taken });
+      const denied = await limiter[call](list);
+      assert.partialDeepStrictEqual(denied, { allowed: false, source: denial.source });
+      assert.equal(denialProblem(denied).status, denial.status);
+      await limiter.close();
+    });
+  }
 }
 
 for (const policy of ["opener", "hybrid"]) {
