@@ -8,12 +8,14 @@ import type { CoordinationName, Limit, OverrideOptions, PolicyOptions } from "ti
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
 
 export const KEYS = ["ann", "bob"];
+const PROXY_POLICY = "web";
+const THROTTLE_POLICY = "api";
 
-/** The features of one history. Each history has only some, so that the rare meetings are reached too. */
+/** The features of one history. Each history has only some, so that one feature does not hide the faults of another. */
 export interface Features {
   readonly random: SeededRandom;
   readonly coordination: CoordinationName;
-  /** Whether a name has several rules, or a limit has no name. The model then knows only the least use. */
+  /** Whether a name has several rules, or a limit has no name. The model then has only lower bounds of counts. */
   readonly changesRules: boolean;
   readonly hasUnits: boolean;
   readonly hasBlockFor: boolean;
@@ -63,7 +65,7 @@ function allowedLimitNames(features: Features, policy: string): LimitName[] {
   if (features.coordination !== "gossip") {
     names.push("log");
     // A proxy cannot use a policy with permits or a queue.
-    const isForProxy = policy === "web";
+    const isForProxy = policy === PROXY_POLICY;
     if (!isForProxy) names.push("jobs");
     if (!isForProxy && features.hasQueue) names.push("queue");
   }
@@ -92,7 +94,7 @@ export function drawThrottle({ random }: Features, policy: string): Limit[] {
   return [
     {
       algorithm: "token-bucket",
-      ...(policy === "api" && { name: policy }),
+      ...(policy === THROTTLE_POLICY && { name: policy }),
       capacity: random.pick([2, 6]),
       refill,
     },
@@ -142,7 +144,7 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
   };
 
   // This draw has no other effect than that the seeds of failed-seeds.json keep their histories.
-  if (name === "api" && oneIn(features, 3)) drawLimits(features, name);
+  if (name === THROTTLE_POLICY && oneIn(features, 3)) drawLimits(features, name);
   return {
     ...policy,
     ...withoutCredit(features),
@@ -160,7 +162,12 @@ export function drawPlainPolicy(
   return { limits: [{ ...LIMITS[name](random.between(2, 6)), name }], ...withoutCredit(features) };
 }
 
-/** The model is exact: it tests that "hybrid" without credit is like "central". See also run-credit-history.ts. */
-function withoutCredit({ coordination }: Pick<Features, "coordination">) {
-  return coordination === "hybrid" && { maxOvershoot: 0.001 };
+/**
+ * The model knows no credit, so "hybrid" gets an overshoot too small for a single unit, and must then decide like
+ * "central". run-credit-history.ts tests it with credit.
+ */
+function withoutCredit({ coordination }: Pick<Features, "coordination">): {
+  maxOvershoot?: number;
+} {
+  return coordination === "hybrid" ? { maxOvershoot: 0.001 } : {};
 }

@@ -13,7 +13,7 @@ import {
 } from "../../../packages/simulator/src/checks/usage-counters.ts";
 import { type Burst, drawCreditHistory, findLimits } from "./draw-credit-history.ts";
 import type { Policies, Request } from "./draw-history.ts";
-import type { Answer } from "./model.ts";
+import type { Answer } from "./model/model.ts";
 import type { World, WorldKind } from "./world.ts";
 
 /** By this time the nodes have counted each other, and give credit. */

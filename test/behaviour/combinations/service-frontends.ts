@@ -15,7 +15,7 @@ import {
   type GrpcClient,
 } from "../../../packages/server/test/service-support.ts";
 import type { Request } from "./draw-history.ts";
-import type { Answer } from "./model.ts";
+import type { Answer } from "./model/model.ts";
 import type { Frontend } from "./world.ts";
 
 type Get = (

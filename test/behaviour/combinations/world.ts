@@ -2,7 +2,7 @@
 
 import type { CoordinationName, Cost, Held, KeyUsage, Limiter, Reservation } from "tidegate";
 import type { Change, Policies, Request } from "./draw-history.ts";
-import type { Answer } from "./model.ts";
+import type { Answer } from "./model/model.ts";
 
 /** A way to make calls. A limiter is one. */
 export interface Frontend extends Partial<Pick<Limiter, "schedule">> {

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import type { Crossing } from "tidegate";
-import type { Request } from "./draw-history.ts";
+import type { Request } from "../draw-history.ts";
 import type { Model, Target } from "./model.ts";
 import type { ModelLimit } from "./model-limits.ts";
 
@@ -28,7 +28,7 @@ function mayHoldMore({ key, limits, policy }: Target, nowMs: number): boolean {
 
 /** Returns the thresholds that the keys of requests have reached; undefined if the model cannot tell. */
 function reachedThresholds(model: Model, requests: readonly Request[], nowMs: number) {
-  const targets = model.targetsOf(requests);
+  const targets = model.openTargets(requests);
   if (!model.isExact || targets.some((target) => mayHoldMore(target, nowMs))) return undefined;
 
   return targets.flatMap(({ key, limits, policy, requests: [request] }) =>

@@ -4,7 +4,7 @@
 // draw-policy.ts draws.
 
 import type { Cost, Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import type { Request } from "./draw-history.ts";
+import type { Request } from "../draw-history.ts";
 
 export interface ModelLimit {
   /** Limits with the same id share a count. */
@@ -27,6 +27,9 @@ export interface ModelLimit {
 /** Later than any history ends. */
 export const FAR_MS = Date.UTC(2200, 0);
 
+/** The rates of the fast buckets that draw-policy.ts draws. */
+const FAST_REFILLS = new Set<string | undefined>(["1/s", "1/1s"]);
+
 /** Converts a duration in whole seconds, such as "12s". */
 export function msOf(duration: unknown): number {
   return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
@@ -37,7 +40,7 @@ function readLimit(written: Limit): ModelLimit {
   const { limit, capacity, queue, soft, ...rule } = written as Limit & Record<string, unknown>;
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
   return {
-    id: JSON.stringify([rule]),
+    id: JSON.stringify(rule),
     name,
     unit,
     size: Number(limit ?? capacity ?? Number(queue) + 1),
@@ -54,8 +57,7 @@ function readLimit(written: Limit): ModelLimit {
 
       // A fast bucket occurs only if the model is a lower bound, so its units may return at once. All other limits
       // are too slow to return a unit during a history.
-      const isFastBucket = refill === "1/s" || refill === "1/1s";
-      return isFastBucket ? nowMs : FAR_MS;
+      return FAST_REFILLS.has(refill) ? nowMs : FAR_MS;
     },
   };
 }

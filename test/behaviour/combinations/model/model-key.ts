@@ -12,19 +12,22 @@ export interface Charge {
   endMs: number;
 }
 
-/** The estimates of a reservation. Without a settlement, they count as held for up to one more ttl. */
-export interface ModelReservation {
-  readonly charges: readonly Charge[];
-  readonly hold: {
-    readonly endMs: number;
-    readonly ttlMs: number;
-    readonly isSettled: boolean;
-    /** Whether the settlement came after the end. Undefined until there is one. */
-    readonly isLate?: boolean;
-    /** If set, the units are surely held only until then, because the limits changed before an extension. */
-    readonly certainMs?: number;
-  };
+/** How long a call holds its estimate. Without a settlement in time, it may count as held for one more ttl. */
+export interface HoldTerm {
+  readonly ttlMs: number;
+  endMs: number;
+  state: "open" | "settled" | "settled too late";
+  /** Its end before an extension under other limits, which may not have reached all of its units. */
+  surelyHeldUntilMs?: number;
 }
+
+interface ModelReservation {
+  readonly charges: readonly Charge[];
+  readonly hold: Readonly<HoldTerm>;
+}
+
+/** What a denial under `blockFor` does. It is "unknown" if that depends on details that the model lacks. */
+type BlockVerdict = "blocks" | "spares" | "unknown";
 
 export class ModelKey {
   reservations: ModelReservation[] = [];
@@ -66,7 +69,7 @@ export class ModelKey {
     return true;
   }
 
-  /** A bucket keeps its count if its rate changes, so a fast one also refills a slow one of the same name. */
+  /** Buckets of one name share a count. If this one refills at once, it also returns what was taken at a slower rate. */
   refill(limit: ModelLimit, nowMs: number): void {
     const refillsAtOnce = limit.endOf(nowMs) <= nowMs;
     if (!refillsAtOnce) return;
@@ -84,42 +87,41 @@ export class ModelKey {
 
     const live = this.#live(limit, nowMs);
     return this.reservations
-      .filter(({ hold }) => !hold.isSettled && nowMs < (hold.certainMs ?? hold.endMs))
+      .filter(({ hold }) => hold.state === "open" && nowMs < (hold.surelyHeldUntilMs ?? hold.endMs))
       .flatMap(({ charges }) => charges.filter((charge) => live.includes(charge)))
       .reduce((sum, { units }) => sum + units, 0);
   }
 
   /** Whether a reservation may still count as held. */
   mayHold(nowMs: number): boolean {
-    return this.#lingering(nowMs).length > 0;
+    return this.#possiblyHeld(nowMs).length > 0;
   }
 
-  /** Returns the reservations that were not settled in time, for up to one ttl after their end. */
-  #lingering(nowMs: number) {
+  #possiblyHeld(nowMs: number): ModelReservation[] {
     return this.reservations.filter(
-      ({ hold }) => (hold.isLate ?? true) && nowMs < hold.endMs + hold.ttlMs,
+      ({ hold }) => hold.state !== "settled" && nowMs < hold.endMs + hold.ttlMs,
     );
   }
 
-  /** Whether a cost is a certain excess; undefined if that depends on the end of a hold, or on a tally of denials. */
-  exceeds(limit: ModelLimit, cost: number, nowMs: number): boolean | undefined {
-    if (limit.isSoft || this.wait(limit, cost, nowMs) === 0) return false;
+  /** Tells whether one limit makes a denied call start a block. If held units may be to blame, counts the denial. */
+  recordDenial(limit: ModelLimit, cost: number, nowMs: number): BlockVerdict {
+    if (limit.isSoft || this.wait(limit, cost, nowMs) === 0) return "spares";
 
     const lacking = this.used(limit, nowMs) + cost - limit.size;
     // A refund lowers the charges, but not their holds.
     const isSpent = this.refunds > 0 ? !this.mayHold(nowMs) : lacking > this.#maxHeld(limit, nowMs);
-    if (limit.isPermit || limit.isQueue || isSpent) return true;
+    if (limit.isPermit || limit.isQueue || isSpent) return "blocks";
 
     // After more such denials than the limit has units, the limiter may start a block after all.
     this.#heldDenials += 1;
     const lacksOnlyHeldUnits = lacking <= this.held(limit, nowMs);
-    return lacksOnlyHeldUnits && this.#heldDenials <= limit.size ? false : undefined;
+    return lacksOnlyHeldUnits && this.#heldDenials <= limit.size ? "spares" : "unknown";
   }
 
   /** Returns the most that the limiter may count as held in the unit of a limit. */
   #maxHeld({ unit }: ModelLimit, nowMs: number): number {
     let sum = 0;
-    for (const { charges } of this.#lingering(nowMs)) {
+    for (const { charges } of this.#possiblyHeld(nowMs)) {
       const inUnit = charges.filter(({ limit }) => limit.unit === unit);
       sum += Math.max(0, ...inUnit.map(({ units }) => units));
     }
@@ -171,7 +173,6 @@ export class ModelKey {
     this.refunds += 1;
     let left = limit.isPermit || limit.isQueue ? 0 : cost;
     for (const charge of this.#live(limit, nowMs).reverse()) {
-      if (!this.charges.includes(charge)) continue;
       const units = Math.min(left, charge.units);
       charge.units -= units;
       left -= units;
