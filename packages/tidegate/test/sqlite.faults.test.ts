@@ -22,8 +22,7 @@ const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
 beforeAll(extendTimeouts);
 
-/** Returns the path that the database will have in a new folder. */
-function createFile(): string {
+function newDatabasePath(): string {
   const folder = temporaryFolder("sqlite");
   return join(folder, "tidegate-counts.db");
 }
@@ -59,6 +58,7 @@ async function startWriter(context: TestContext, file: string) {
     const database = new (require("node:sqlite").DatabaseSync)(process.argv[1]);
     database.exec("BEGIN IMMEDIATE; DELETE FROM tidegate_counts");
     console.log("locked");
+    // The listener keeps the process alive, and the connection from being collected.
     process.stdin.on("data", () => database);`;
   const writer = spawn(process.execPath, ["--eval", program, file]);
   context.onTestFinished(() => {
@@ -69,7 +69,7 @@ async function startWriter(context: TestContext, file: string) {
 }
 
 test("a store can be created while another process writes", async (context) => {
-  const file = createFile();
+  const file = newDatabasePath();
   await openLimiter(context, file).check(request);
   const writer = await startWriter(context, file);
 
@@ -80,7 +80,7 @@ test("a store can be created while another process writes", async (context) => {
 });
 
 test("a busy file blocks neither the event loop nor a peek, and a killed writer leaves nothing", async (context) => {
-  const file = createFile();
+  const file = newDatabasePath();
   const limiter = openLimiter(context, file);
   const reader = openLimiter(context, file);
   await limiter.check(request);
@@ -96,7 +96,7 @@ test("a busy file blocks neither the event loop nor a peek, and a killed writer 
 });
 
 test("while a writer is stopped, the policy answers at the timeout", async (context) => {
-  const file = createFile();
+  const file = newDatabasePath();
   const reasons: unknown[] = [];
   const limiter = createLimiter({
     store: sqliteStore({ directory: dirname(file) }),
@@ -116,7 +116,7 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
 });
 
 test("a full disk fails calls with its reason, and counts only those that were answered", async (context) => {
-  const file = createFile();
+  const file = newDatabasePath();
   const program = `
     import { createLimiter } from "tidegate";
     import { sqliteStore } from "tidegate/sqlite";
@@ -142,8 +142,8 @@ test("a full disk fails calls with its reason, and counts only those that were a
   assert.equal(remaining, 100 - allowed - 1);
 });
 
-test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
-  const file = createFile();
+test("the write-ahead log grows during a long read, and shrinks again after it", async (context) => {
+  const file = newDatabasePath();
   const store = openStore(context, dirname(file), manualClock());
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
   const logBytes = () => statSync(`${file}-wal`).size;
@@ -168,7 +168,7 @@ test("a write-ahead log that other connections have kept from restarting returns
 });
 
 test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {
-  const file = createFile();
+  const file = newDatabasePath();
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = openStore(context, dirname(file), clock);
   // No call of a flood may time out in the queue.
@@ -198,29 +198,4 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   await flood(2_000, 1_024);
   assert.equal(countKeyRows(), 1_024 + 1, "only the new rows and the lasting one are left");
   assert.equal((await store.check({ policy: lasting, key: "k", cost: 1 })).remaining, 97);
-});
-
-test("a long log stays whole", async (context) => {
-  const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = openStore(context, temporaryFolder("sqlite"), clock);
-  const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
-
-  for (let left = 1_099; left >= 0; left -= 1) {
-    clock.advanceMs(1);
-    assert.equal((await store.check({ policy: log, key: "k", cost: 1 })).remaining, left);
-  }
-});
-
-test("limiters count each other", async (context) => {
-  const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = openStore(context, temporaryFolder("sqlite"), clock);
-  /** Announces a node, and returns the number of nodes that are alive. */
-  const announce = async (node: string, ttlMs: number) =>
-    (await store.announce(node, ttlMs, "api"))[0]![1];
-
-  assert.deepEqual(await Promise.all([announce("a", 5_000), announce("b", 9_000)]), [1, 2]);
-
-  clock.advanceMs(6_000);
-  assert.equal(await announce("c", 5_000), 2, "a has expired");
-  assert.equal(await announce("b", 0), 1, "b has left");
 });

@@ -31,6 +31,11 @@ interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
   readonly idle: () => Promise<void>;
 }
 
+/** Lets the event loop turn, so that work in the background can send its next call. */
+async function passTicks(count: number): Promise<void> {
+  for (let tick = 0; tick < count; tick += 1) await settled();
+}
+
 export const inMemory = async (): Promise<Backend> => ({ store: undefined, idle: settled });
 
 /** Each key has a slot of its own, as in a Cluster. */
@@ -83,8 +88,7 @@ export function inRedis(server: () => RedisServer) {
     async function idle() {
       do {
         await Promise.all(inFlight);
-        await settled();
-        await settled();
+        await passTicks(2);
       } while (inFlight.size > 0);
     }
 
@@ -104,7 +108,7 @@ export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
     awaited = newest();
     await awaited;
     // A call in the background waits for the end of a tick in the limiter, and for the next one in the store.
-    for (let tick = 0; tick < 3; tick += 1) await settled();
+    await passTicks(3);
   }
 }
 
@@ -112,6 +116,8 @@ export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
 export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
   return async (clock: ManualClock): Promise<Backend> => {
     const database = await open(clock);
+    // PostgreSQL would delete expired rows by its own clock.
+    const sweepsByManualClock = database.name === "SQLite";
     let inFlight = Promise.resolve();
     let writes = 0;
     const store = asShared(
@@ -124,8 +130,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
           transaction.work = (read) => {
             const done = work({ ...read, now: clock.now(), holders: new Map() });
             writes += done.changes.filter(({ name }) => COUNT_ROW.test(name)).length;
-            // PostgreSQL would delete rows by its own clock.
-            return database.name === "SQLite" ? done : { ...done, sweep: 0 };
+            return sweepsByManualClock ? done : { ...done, sweep: 0 };
           };
           inFlight = (async () => database.transact(transaction))();
           return inFlight;

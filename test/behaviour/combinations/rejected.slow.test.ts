@@ -6,7 +6,8 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { isLong } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { COORDINATIONS, type Try, tryFeatures } from "./try-features.ts";
+import { nameRejections } from "./name-rejections.ts";
+import { COORDINATIONS, tryFeatures } from "./try-features.ts";
 
 const PAGE = new URL("../../../docs/calls.md", import.meta.url);
 const TABLE_HEAD = "| rejected | with | why |\n|---|---|---|\n";
@@ -75,59 +76,6 @@ const REASONS: readonly Reason[] = [
     reason: "Any caller could charge a key beyond its limit. Use `reserve` and `settle`",
   },
 ];
-
-/** Whether the rejection of a single feature or call already explains that of `attempt`. */
-function implies(simple: Try, attempt: Try): boolean {
-  if (simple === attempt || simple.other !== "") return false;
-
-  // The library, "any policy" and the call "" stand for every frontend, feature and call.
-  const coversFrontend = simple.frontend === "library" || simple.frontend === attempt.frontend;
-  const coversFeature =
-    simple.feature === "any policy" || [attempt.feature, attempt.other].includes(simple.feature);
-  const coversCall = simple.call === "" || simple.call === (attempt.call || "check");
-  return (
-    simple.coordination === attempt.coordination && coversFrontend && coversFeature && coversCall
-  );
-}
-
-const featureOf = ({ feature, call }: Try) =>
-  feature === "any policy" ? `the call \`${call}\`` : feature;
-
-/** Returns the second feature or the frontend; "" if the library rejects the feature alone. */
-const circumstanceOf = ({ other, frontend }: Try) =>
-  other || (frontend === "library" ? "" : frontend);
-
-const nameOf = (attempt: Try) => `${featureOf(attempt)} + ${circumstanceOf(attempt)}`;
-
-/** Names each rejection as "feature + circumstance". A rejection that a simpler one implies is left out. */
-function nameRejections(tries: readonly Try[]): string[] {
-  const rejected = tries.filter(({ isRejected }) => isRejected);
-  const simplest = rejected.filter(
-    (attempt) => !rejected.some((simple) => implies(simple, attempt)),
-  );
-  return [...Map.groupBy(simplest, nameOf).values()].flatMap((group) => nameGroup(group, tries));
-}
-
-/** Names the rejections of one feature in one circumstance, with their coordinations if those matter. */
-function nameGroup(group: readonly Try[], tries: readonly Try[]): string[] {
-  const first = group[0]!;
-  const rejecting = COORDINATIONS.filter((name) =>
-    group.some(({ coordination }) => coordination === name),
-  );
-
-  // Neither a second feature nor a frontend: the coordination is the circumstance.
-  if (circumstanceOf(first) === "")
-    return rejecting.map((name) => `${featureOf(first)} + \`${name}\``);
-
-  // A pair or a frontend that is rejected wherever it could be tried needs no coordination.
-  const isAlwaysRejected = tries
-    .filter(({ feature, other }) => feature === first.feature && other === first.other)
-    .filter(({ frontend }) => frontend === first.frontend)
-    .every(({ isRejected, coordination }) => isRejected || rejecting.includes(coordination));
-  return isAlwaysRejected
-    ? [nameOf(first)]
-    : rejecting.map((name) => `${nameOf(first)} and \`${name}\``);
-}
 
 test("the docs list the combinations that are rejected, each with its reason", async (context) => {
   const explained = REASONS.flatMap(({ features, circumstances }) =>

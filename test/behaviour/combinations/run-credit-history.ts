@@ -51,6 +51,7 @@ class CreditRunner {
   readonly #nodes: number;
   /** By "policy key". */
   readonly #bounds = new Map<string, KeyBounds>();
+  #lastNumber = 0;
 
   constructor(world: World, policies: Policies, nodes: number) {
     this.#world = world;
@@ -62,9 +63,9 @@ class CreditRunner {
     this.lines.push(`${this.#world.nowMs() % DAY_MS} ms: ${line}`);
   }
 
-  /** Each step and each call adds a line, so no two of them get the same number. */
   #uniqueNumber(): number {
-    return this.lines.length;
+    this.#lastNumber += 1;
+    return this.#lastNumber;
   }
 
   /** Changes the policy only for a key that sends nothing. The callers must get no new credit from that. */
@@ -109,15 +110,18 @@ class CreditRunner {
 
   #judge(requests: readonly Request[], { allowed, source }: Answer): void {
     const atUs = 1_000 * this.#world.nowMs();
-    const unitsOf = ({ cost }: Request) => ({ atUs, trueUs: atUs, cost: Number(cost) });
+    // All nodes share one clock, so the time that a node sees is the true one.
+    const asCounted = ({ cost }: Request) => ({ atUs, trueUs: atUs, cost: Number(cost) });
 
     if (!allowed) {
-      const mayDeny = requests.some((request) => this.#boundsOf(request).mayDeny(unitsOf(request)));
+      const mayDeny = requests.some((request) =>
+        this.#boundsOf(request).mayDeny(asCounted(request)),
+      );
       assert.ok(mayDeny, "denied, although no key was near its limit");
       return;
     }
 
-    for (const request of requests) this.#boundsOf(request).addAllowed(unitsOf(request));
+    for (const request of requests) this.#boundsOf(request).addAllowed(asCounted(request));
     if (source === "credit") this.allowedOnCredit += 1;
   }
 
@@ -134,7 +138,7 @@ class CreditRunner {
 class KeyBounds {
   readonly #limits: readonly CompiledLimit[];
   readonly #maxOvershoot: number;
-  /** The most units that the nodes together may have allowed on credit: D in the documentation. */
+  /** The most units that the nodes together may have allowed on credit. */
   readonly #maxDebt: number;
   readonly #allowed: AllowedRequest[] = [];
 

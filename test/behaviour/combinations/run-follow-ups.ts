@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import type { Step } from "./draw-history.ts";
-import { judgeCrossed } from "./model/model-crossings.ts";
 import { extendHold, hasSameRules, settleHold } from "./model/model-holds.ts";
 import { CALM_MS, type OpenCall, type Session } from "./run-session.ts";
 import { sendAsk } from "./run-takes.ts";
@@ -46,11 +45,8 @@ async function runSettle(
   if (resent !== undefined) await world.finish(resent);
 
   const isGossiped = session.kind.coordination === "gossip";
-  const hadEstimate = judgeCrossed(
-    model,
-    { requests, nowMs: world.nowMs() },
-    isLost ? {} : answer,
-    () => settleHold(model, hold, { used, isGossiped }),
+  const hadEstimate = session.judgeCrossed(requests, isLost ? {} : answer, () =>
+    settleHold(model, hold, { used, isGossiped }),
   );
   if (hadEstimate) assert.ok(resent !== undefined || answer.settled, "the settlement was lost");
 }

@@ -1,5 +1,5 @@
 // Runs a random history (draw-history.ts) in a world, which is a set of limiters or a service, and holds every answer
-// against the model (model.ts). An exact model knows every count; otherwise it has only lower bounds, and judges less.
+// against the model (model/). An exact model knows every count; otherwise it has only lower bounds, and judges less.
 // Each call goes through one of the frontends that can express it, so the frontends must also agree with each other.
 
 import assert from "node:assert/strict";

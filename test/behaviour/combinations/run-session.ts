@@ -4,6 +4,7 @@
 import type { Held } from "tidegate";
 import type { Ask, History, Request, Step } from "./draw-history.ts";
 import { Model } from "./model/model.ts";
+import { judgeCrossed } from "./model/model-crossings.ts";
 import type { Hold } from "./model/model-holds.ts";
 import type { Frontend, World, WorldKind } from "./world.ts";
 
@@ -110,6 +111,11 @@ export class Session {
 
   reportResult(frontendName: string, result: unknown): void {
     this.report.push(`  ${frontendName}: ${JSON.stringify(result, REPORTED_FIELDS)}`);
+  }
+
+  /** Applies an answer to the model, and judges the thresholds that the answer reports as crossed. */
+  judgeCrossed<Result>(requests: readonly Request[], answer: object, apply: () => Result): Result {
+    return judgeCrossed(this.model, { requests, nowMs: this.world.nowMs() }, answer, apply);
   }
 
   /** Lets time pass until all nodes know of the steps so far. */

@@ -1,12 +1,11 @@
 // The steps of a history that take units: checks, reservations and scheduled work. Each makes its call in the world
-// under test, and lets the model judge and charge the answer. judgeCrossed() also judges the thresholds that it crosses.
+// under test, and lets the model judge and charge the answer.
 
 import assert from "node:assert/strict";
 import type { Held } from "tidegate";
 import type { Ask, Request } from "./draw-history.ts";
 import type { Answer } from "./model/model.ts";
 import { take, takeEvenIfDenied } from "./model/model-calls.ts";
-import { judgeCrossed } from "./model/model-crossings.ts";
 import { settleHold } from "./model/model-holds.ts";
 import {
   askedAcrossSlots,
@@ -81,9 +80,7 @@ function applyToModel(session: Session, ask: CheckOrReserve, answer: Answer & Pa
     ask.kind === "reserve"
       ? { ttlMs: RESERVATION_TTL_MS, holdsPermits: true }
       : { ttlMs: ID_TTL_MS };
-  const hold = judgeCrossed(model, { requests, nowMs: model.nowMs() }, answer, () =>
-    take(model, asked, answer, options),
-  );
+  const hold = session.judgeCrossed(requests, answer, () => take(model, asked, answer, options));
 
   const id = answer.id ?? ask.id;
   if (hold !== undefined && id !== undefined) {
@@ -111,9 +108,7 @@ export async function runChargeDenied(session: Session, ask: CheckOrReserve): Pr
 
   const answer = await session.call("charge", ask, (charge) => charge(oneOrList(requests)));
   session.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining]));
-  judgeCrossed(model, { requests, nowMs: model.nowMs() }, answer, () =>
-    takeEvenIfDenied(model, requests, answer),
-  );
+  session.judgeCrossed(requests, answer, () => takeEvenIfDenied(model, requests, answer));
   // Other nodes may have cached a shorter denial from before the debt.
   await session.calmDown();
 }

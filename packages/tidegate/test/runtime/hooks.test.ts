@@ -3,7 +3,7 @@
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { createLimiter, slidingLog, type Warning } from "tidegate";
+import { createLimiter, type Limiter, slidingLog, type Warning } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
@@ -20,6 +20,9 @@ const FAILURES = {
   },
   rejects: () => Promise.reject(new Error("no mail")),
 };
+
+type Hook = () => unknown;
+const everyHook = (hook: Hook) => ({ onDecision: hook, onWarning: hook, onCircuitChange: hook });
 
 /** Silences the warnings of the process. The returned function gives those so far, as one text. */
 function captureProcessWarnings(): () => string {
@@ -50,50 +53,76 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
 
     assert.deepEqual(warnings.map(failedHookOf), ["onDecision", "onThreshold"]);
   });
+}
 
-  const telemetry = { onDecision: fail, onWarning: fail, onCircuitChange: fail };
-  // Nothing listens on ports 1 and 2.
-  const UNREACHABLE = {
-    limiter: () =>
-      createLimiter<string>({
-        policies,
-        telemetry,
-        store: redisStore({ url: "redis://127.0.0.1:1" }),
-      }),
-    client: () => createClient({ telemetry: { ...telemetry }, url: "http://127.0.0.1:2" }),
-  };
+/** Nothing listens on ports 1 and 2. */
+const UNREACHABLE = {
+  limiter: (hook: Hook) =>
+    createLimiter<string>({
+      policies,
+      telemetry: everyHook(hook),
+      store: redisStore({ url: "redis://127.0.0.1:1" }),
+    }),
+  client: (hook: Hook) => createClient({ telemetry: everyHook(hook), url: "http://127.0.0.1:2" }),
+};
+
+for (const [kind, fail] of Object.entries(FAILURES)) {
   for (const [name, open] of Object.entries(UNREACHABLE)) {
     test(`a ${name} outlasts an outage in which every hook ${kind}`, async (t) => {
       const processWarnings = captureProcessWarnings();
-      const limiter = open();
+      const limiter = open(fail);
       t.onTestFinished(() => limiter.close());
 
-      // Check until the circuit opens. A check that rejects would add the text of its error to the sources.
-      const sources = new Set<unknown>();
+      // Check until the circuit opens. eventually() would swallow the error of a check, so keep that too.
+      const outcomes = new Set<unknown>();
       await eventually(async () => {
-        sources.add(await limiter.check(ann).then(({ source }) => source, String));
+        try {
+          outcomes.add((await limiter.check(ann)).source);
+        } catch (error) {
+          outcomes.add(error);
+        }
         assert.match(processWarnings(), /onCircuitChange failed/);
       });
 
-      assert.deepEqual([...sources], ["fail-open"]);
+      assert.deepEqual([...outcomes], ["fail-open"]);
     });
   }
+}
 
-  test(`a middleware goes on if onWarning ${kind}, but fails uncharged if an input does`, async () => {
+/** Sends a request of ann through a middleware with these further options. */
+async function sendThroughMiddleware(limiter: Limiter, options: object) {
+  const handle = withRateLimit(() => new Response(), {
+    limiter,
+    policy: "api",
+    key: () => "ann",
+    ...options,
+  });
+  return handle(new Request("http://app/"));
+}
+
+for (const [kind, fail] of Object.entries(FAILURES)) {
+  test(`if a function that describes the request ${kind}, a middleware fails and charges nothing`, async () => {
+    captureProcessWarnings();
+    const limiter = createLimiter<string>({ policies });
+
+    for (const option of ["key", "cost", "plan", "limits"]) {
+      await assert.rejects(sendThroughMiddleware(limiter, { [option]: fail }), /no mail/);
+    }
+
+    assert.equal((await limiter.peek(ann)).remaining, 2);
+  });
+
+  test(`if onWarning ${kind}, a middleware goes on, and the process gets the warning`, async () => {
     const processWarnings = captureProcessWarnings();
     const limiter = createLimiter<string>({ policies });
-    const send = async (options: object) =>
-      withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ann", ...options })(
-        new Request("http://app/"),
-      );
 
-    for (const input of ["key", "cost", "plan", "limits"]) {
-      await assert.rejects(send({ [input]: fail }), /no mail/);
-    }
-    assert.equal((await limiter.peek(ann)).remaining, 2);
-
-    assert.equal((await send({ plan: () => "gone", onWarning: fail })).status, 200);
+    const response = await sendThroughMiddleware(limiter, {
+      plan: () => "no-such-plan",
+      onWarning: fail,
+    });
     await settled();
+
+    assert.equal(response.status, 200);
     assert.match(processWarnings(), /unknown plan/);
   });
 }

@@ -37,7 +37,7 @@ export function createTestKey(
   settings: Omit<PolicyOptions, "limits"> = {},
 ): TestKey {
   const clock = createServerClock(START_US);
-  // Without the sweep the store keeps unused states until the clock steps back, like an open key.
+  // A sweep would drop expired states, which a step back of the clock must still find, as it does in an OpenKey.
   const store = new InMemory({ clock, sweepSlots: 0 });
   const policy = createPolicy("api", { ...settings, limits });
   let permitCount = 0;
@@ -100,11 +100,12 @@ export interface OpenKey {
   resetUs(now: number): number;
 }
 
-/** Creates a key that was never seen; `limit` may be changed for another of the same rule. */
+/** Creates a key that was never seen; a test may assign another `limit`, which keeps the state. */
 export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
   const state = freshState([numbersOf(limit)], 0);
   const { numbers } = state;
   const waits = new Float64Array(1);
+  const compiled = (): ReturnType<typeof numbersOf>[] => [numbersOf(key.limit)];
   const stateAt = (now: number) => ({ ...state, now });
 
   const key = {
@@ -112,17 +113,17 @@ export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
     numbers,
     log: state.entries?.[0] as EntryLog,
     waitUs(now: number, cost: number) {
-      peek([numbersOf(key.limit)], stateAt(now), cost, waits);
+      peek(compiled(), stateAt(now), cost, waits);
       return waits[0]!;
     },
     take(now: number, cost: number, permit = "p") {
       const isAvailable = key.waitUs(now, cost) === 0;
-      if (isAvailable) takeFrom([numbersOf(key.limit)], stateAt(now), { cost, permit });
+      if (isAvailable) takeFrom(compiled(), stateAt(now), { cost, permit });
       return isAvailable;
     },
-    charge: (now: number, units: number) => chargeTo([numbersOf(key.limit)], stateAt(now), units),
+    charge: (now: number, units: number) => chargeTo(compiled(), stateAt(now), units),
     give(now: number, units: number, takenAt = Number.POSITIVE_INFINITY) {
-      giveBack([numbersOf(key.limit)], stateAt(now), { units, takenAt });
+      giveBack(compiled(), stateAt(now), { units, takenAt });
     },
     used(now: number) {
       advanceTo(now);
@@ -130,7 +131,7 @@ export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
     },
     resetUs(now: number) {
       advanceTo(now);
-      return longestReset([numbersOf(key.limit)], stateAt(now));
+      return longestReset(compiled(), stateAt(now));
     },
   };
 

@@ -69,7 +69,7 @@ export class ModelKey {
     return true;
   }
 
-  /** Buckets of one name share a count. If this one refills at once, it also returns what was taken at a slower rate. */
+  /** Buckets of one name share a count. If this one refills at once, it also returns what a slower one has taken. */
   refill(limit: ModelLimit, nowMs: number): void {
     const refillsAtOnce = limit.endOf(nowMs) <= nowMs;
     if (!refillsAtOnce) return;

@@ -3,7 +3,7 @@
 // suites compare the store with a reference; most other tests make its objects fail.
 
 import assert from "node:assert/strict";
-import { type Clock, createLimiter, fixedWindow, manualClock } from "tidegate";
+import { type Clock, createLimiter, fixedWindow, manualClock, type Telemetry } from "tidegate";
 import { durableObjectStore, type ObjectBinding, type ObjectStorage } from "tidegate/cloudflare";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { SEED } from "tidegate-test-support/seed";
@@ -48,7 +48,8 @@ equalsMemory(sized(40, 3), (clock) => {
 });
 
 test("random histories match the model", async () => {
-  const world = libraryWorld("central", 2, async (clock) => {
+  const limiterCount = 2;
+  const world = libraryWorld("central", limiterCount, async (clock) => {
     const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
     return { store: protocolOf(store), idle: settled };
   });
@@ -102,13 +103,25 @@ test("a failing object has a circuit of its own, which later calls close without
   );
 });
 
-test("the default timeout is 500 ms", async () => {
-  const fetch = () => Promise.reject(new Error("overloaded"));
-  const timeouts: number[] = [];
-  const limiter = createLimiter({
-    store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
+/** Returns valid options of a store whose objects all answer like this. */
+const optionsWith = (fetch: () => Promise<Response>) => ({
+  binding: { getByName: () => ({ fetch }) },
+  waitUntil,
+});
+const notFound = async () => new Response("", { status: 404 });
+
+function limiterWith(fetch: () => Promise<Response>, telemetry: Telemetry = { onWarning() {} }) {
+  return createLimiter({
+    store: durableObjectStore(optionsWith(fetch)),
     policies: { api: { limits } },
-    telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs) },
+    telemetry,
+  });
+}
+
+test("the default timeout is 500 ms", async () => {
+  const timeouts: number[] = [];
+  const limiter = limiterWith(() => Promise.reject(new Error("overloaded")), {
+    onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs),
   });
 
   for (let count = 0; count < 10; count += 1) await limiter.check({ policy: "api", key: "k" });
@@ -116,24 +129,20 @@ test("the default timeout is 500 ms", async () => {
   assert.equal(timeouts[0], 500);
 });
 
-const notFound = async () => new Response("", { status: 404 });
-const FAILING_OPTIONS = { binding: { getByName: () => ({ fetch: notFound }) }, waitUntil };
-
 test("wrong options are rejected", () => {
-  for (const field of ["binding", "waitUntil", "objects"])
-    assert.throws(() => durableObjectStore({ ...FAILING_OPTIONS, [field]: 0 }), { field });
+  for (const field of ["binding", "waitUntil", "objects"]) {
+    assert.throws(() => durableObjectStore({ ...optionsWith(notFound), [field]: 0 }), { field });
+  }
+});
 
-  const store = durableObjectStore(FAILING_OPTIONS);
+test("a hybrid policy is rejected", () => {
+  const store = durableObjectStore(optionsWith(notFound));
   const api = { limits, coordination: "hybrid" } as const;
   assert.throws(() => createLimiter({ store, policies: { api } }), /"central"/);
 });
 
 test("a failing object gives the policy's answer", async () => {
-  const limiter = createLimiter({
-    store: durableObjectStore(FAILING_OPTIONS),
-    policies: { api: { limits } },
-    telemetry: { onWarning() {} },
-  });
+  const limiter = limiterWith(notFound);
 
   assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "fallback");
   await assert.rejects(limiter.ping(), /status is 404/);
@@ -141,11 +150,7 @@ test("a failing object gives the policy's answer", async () => {
 
 test("if Cloudflare reports an object as overloaded, its checks are denied, and no circuit opens", async () => {
   const fetch = () => Promise.reject(Object.assign(new Error("overloaded"), { overloaded: true }));
-  const limiter = createLimiter({
-    store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
-    policies: { api: { limits } },
-    telemetry: { onWarning() {} },
-  });
+  const limiter = limiterWith(fetch);
 
   for (let count = 0; count < 10; count += 1) {
     const { allowed, source } = await limiter.check({ policy: "api", key: "k" });

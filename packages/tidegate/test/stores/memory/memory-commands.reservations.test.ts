@@ -23,12 +23,12 @@ function setUp(wrap = (store: LocalStore) => store) {
   };
 }
 
-/** Events that move a key within the store, and must not make it lose its ledger. */
+/** Events between a key's reservations and their refunds. The last two make the store move the key. */
 const EVENTS: Record<string, (limiter: Limiter, time: { us: number }) => Promise<unknown>> = {
-  "nothing else": async () => {},
-  "a move to a table of another width": async (limiter) =>
+  "nothing else happens": async () => {},
+  "the policy gains a limit": async (limiter) =>
     limiter.setPolicy("api", { limits: [BUCKET, DAILY] }),
-  "a table that shrinks": async (limiter, time) => {
+  "many other keys come and go": async (limiter, time) => {
     // 2,000 keys come and expire. Denied checks, which store nothing, sweep them away. Then the clock is put back.
     for (let key = 0; key < 2_000; key += 1) await limiter.check({ key: `${key}`, policy: "api" });
     time.us += SECOND_US;
@@ -40,7 +40,7 @@ const EVENTS: Record<string, (limiter: Limiter, time: { us: number }) => Promise
 };
 
 for (const [name, event] of Object.entries(EVENTS)) {
-  it(`a refund moves the receipts of later reservations, after ${name}`, async () => {
+  it(`after a refund, the units of later reservations return sooner: ${name}`, async () => {
     const { time, limiter } = setUp();
     const request = { policy: "api", key: "k", cost: 30 };
     const earlier = await limiter.reserve(request, { ttl: "5m" });
@@ -53,7 +53,7 @@ for (const [name, event] of Object.entries(EVENTS)) {
     time.us += 30 * SECOND_US;
     await limiter.settle(later, 0);
 
-    assert.equal((await limiter.peek(request)).limits[0]!.remaining, 70);
+    assert.equal((await limiter.peek(request)).limits[0]!.remaining, 100 - request.cost);
   });
 }
 
@@ -63,7 +63,7 @@ it("a reservation is settled only under its own key", async () => {
 
   assert.equal((await limiter.settle({ id, policy: "api", key: "b" }, 0)).settled, false);
   assert.equal((await limiter.settle({ id: `${id}x`, policy: "api", key: "a" }, 0)).settled, false);
-  assert.equal((await limiter.settle({ id, policy: "api", key: "a" }, 10)).remaining, 90);
+  assert.equal((await limiter.settle({ id, policy: "api", key: "a" }, 10)).remaining, 100 - 10);
 });
 
 /** Makes all ids of reservations begin alike on their way into the store. */
@@ -92,18 +92,20 @@ it("a step back of the clock does not revive refunds that a later take has dropp
   const time = { us: 1_700_000_000_000_000 };
   const store = new InMemory({ clock: { now: () => time.us }, sweepSlots: 0 });
   const part = { policy: createPolicy("api", { limits: [BUCKET] }), key: "k", cost: 1 };
-  const take = () =>
-    store.run({ kind: "take", parts: [part], receiptUs: 10 * SECOND_US }).receipts[0]!;
-  take();
-  store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
+  const receiptTtlUs = 10 * SECOND_US;
+  /** Takes a unit, and returns the mark on its receipt. Each further unit in use puts that off by a second. */
+  const takeUnit = () =>
+    store.run({ kind: "take", parts: [part], receiptUs: receiptTtlUs }).receipts[0]!.marks;
+  const refundLatestUnit = () =>
+    store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
 
+  takeUnit();
+  refundLatestUnit();
   // The receipt expires, so the next take drops the refund from the ledger.
-  time.us += 10 * SECOND_US;
-  const [markBefore] = take().marks;
+  time.us += receiptTtlUs;
+  const [markBeforeStep] = takeUnit();
+
   time.us -= 1;
-  assert.deepEqual(
-    take().marks,
-    [markBefore! + SECOND_US],
-    "one unit of the bucket, a second, later",
-  );
+
+  assert.deepEqual(takeUnit(), [markBeforeStep! + SECOND_US], "the refund has not moved the mark");
 });
