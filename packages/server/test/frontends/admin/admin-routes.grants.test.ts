@@ -1,0 +1,93 @@
+// A grant gives a key extra units in a calendar window, until the end of its period. Callers may choose a plan with each
+// check, so the node goes by the plan with which the key was last charged. All tests use the key "a".
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "vitest";
+import { endOf } from "../../../../control/src/changes/change.ts";
+import { hashToken } from "../../../src/access/token.ts";
+import { adminOf, startNode } from "./support.ts";
+
+const perDay = (limit: number) => [
+  { algorithm: "calendar-window", name: "day", limit, per: "day" },
+];
+const perMonth = (limit: number) => [
+  { algorithm: "calendar-window", name: "month", limit, per: "month" },
+];
+const perYear = (limit: number) => [
+  { algorithm: "calendar-window", name: "year", limit, per: "year" },
+];
+
+const MONTHLY_PLAN = { limits: perYear(10), plans: { pro: perMonth(100) } };
+const DAILY_AND_MONTHLY_PLANS = {
+  limits: perDay(1),
+  plans: { pro: perMonth(100), free: perDay(10) },
+};
+
+/** Starts a node, and adds the policy "paid" with this definition. */
+async function startWithPolicy(context: TestContext, definition: object) {
+  const { service, http } = await startNode(context, {
+    access: {
+      anonymous: { permissions: ["check", "choose"] },
+      callers: { support: { tokenHash: [hashToken("support")], permissions: ["read", "admin"] } },
+    },
+  });
+  const admin = adminOf(service.addresses.admin.port, "support");
+  await admin.call("PUT", "/policies/paid", { definition });
+
+  return {
+    admin,
+    charge: (fields: { plan: string; cost?: number }) =>
+      http("POST", "/v1/check", { policy: "paid", key: "a", ...fields }),
+    grant: (fields: { units: number; periodEnd?: string }) =>
+      admin.call("POST", "/policies/paid/grants", { key: "a", ...fields }),
+  };
+}
+
+test("a grant and an explanation use the plan of the key's last charge", async (context) => {
+  const { admin, charge, grant } = await startWithPolicy(context, MONTHLY_PLAN);
+  await charge({ plan: "pro" });
+
+  await grant({ units: 5 });
+
+  const { limits } = await admin.explain({ policy: "paid", key: "a" });
+  assert.partialDeepStrictEqual(limits, [{ limit: 100 + 5 }]);
+});
+
+test("grants first cover what a key has used beyond its lowered limit", async (context) => {
+  const { admin, charge, grant } = await startWithPolicy(context, MONTHLY_PLAN);
+  await charge({ plan: "pro" });
+  await grant({ units: 5 });
+  await charge({ plan: "pro", cost: 99 });
+  const used = 1 + 99;
+
+  await admin.override({ key: "a", limits: perMonth(20) }, "paid");
+
+  assert.match((await grant({ units: 5 })).summary, /^5 more .*; 0 left$/);
+  assert.equal((await grant({ units: 80 })).remaining, 20 + 5 + 5 + 80 - used);
+});
+
+test("a grant for a daily plan lasts until the first of the month, in case the key has upgraded", async (context) => {
+  const { charge, grant } = await startWithPolicy(context, DAILY_AND_MONTHLY_PLANS);
+  await charge({ plan: "free" });
+
+  const { summary } = await grant({ units: 5 });
+
+  assert.match(summary, /^5 more for "day" until \d+-\d+-01T/);
+});
+
+/** The summary of such a grant also names the end of the day, as "(TIME if ...". */
+const midnightIn = (summary: string) => /\((\S+) if/.exec(summary)![1]!;
+
+test("a grant that ends just after midnight does not give a daily plan its units twice", async (context) => {
+  const { charge, grant } = await startWithPolicy(context, DAILY_AND_MONTHLY_PLANS);
+  await charge({ plan: "free" });
+  const midnight = midnightIn((await grant({ units: 5 })).summary);
+  const periodEnd = midnight.replace("T00:00", "T00:30");
+
+  const change = await grant({ units: 5, periodEnd });
+
+  assert.partialDeepStrictEqual(change.after, { periodEnd, period: { end: midnight } });
+  // The change itself stays in force until the requested end. The API omits the two flags of the log.
+  const loggedChange = { ...change, wasSet: false, isSet: true };
+  assert.equal(endOf(loggedChange), Date.parse(periodEnd));
+});
