@@ -27,6 +27,7 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
   const existing = clientsByLimiter.get(limiter);
   if (existing) return existing;
 
+  // The contract records the options of each limiter that it creates. The client must share their manual time.
   const options = optionsOf.get(limiter)!;
   const { url, access } = await startFrontends(scope, { limiter }, options);
   access.update(ALL_PERMISSIONS);
@@ -86,9 +87,13 @@ test("a request queues for half a second in the client, but the release of its p
   await sendThroughMiddleware(limiter, "jobs");
   await limiter.close();
 
-  // The last argument of add() is maxQueueMs. The calls are a check, a reservation and its release.
-  const maxQueueTimes = addToQueue.mock.calls.map((call) => call[4]);
-  assert.deepEqual(maxQueueTimes, [500, 500, undefined]);
+  const [check, reservation, release, ...others] = addToQueue.mock.calls.map(
+    ([_timeout, _kind, _request, _weight, maxQueueMs]) => ({ maxQueueMs }),
+  );
+  assert.deepEqual(check, { maxQueueMs: 500 });
+  assert.deepEqual(reservation, { maxQueueMs: 500 });
+  assert.deepEqual(release, { maxQueueMs: undefined });
+  assert.deepEqual(others, []);
 });
 
 test("a middleware answers although the client has never reached the service", async (t) => {

@@ -12,6 +12,8 @@ import {
 import { type ClientOptions, createClient, localFallback } from "tidegate-client";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { PERMISSIONS } from "../../server/src/access/caller.ts";
+import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
 import type { ServicePorts } from "../../server/src/service.ts";
 import { startTestService } from "../../server/test/service-support.ts";
@@ -48,6 +50,17 @@ export const API = { policy: "api", key: "ada" };
 export const AI = { policy: "ai", key: "ada", cost: { tokens: 60 } };
 export const JOB = { policy: "jobs", key: "ada" };
 export const SHARED = { ...API, policy: "shared" };
+
+/** The token of each caller is its name. */
+export const access: Configuration["access"] = {
+  callers: {
+    root: { permissions: PERMISSIONS, tokenHash: [hashToken("root")] },
+    shop: { permissions: ["check"], policies: ["api"], tokenHash: [hashToken("shop")] },
+  },
+};
+
+/** A request with the longest key, in a character that takes six bytes in JSON. */
+export const LONGEST = { policy: "api", key: "vip-".padEnd(65_536, "\0") };
 
 /** Starts a service, by default with POLICIES, and stops it after the test. */
 export async function serve(

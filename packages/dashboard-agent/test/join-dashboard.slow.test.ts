@@ -84,6 +84,7 @@ async function setUp(t: TestContext) {
     warnings,
     create,
     join,
+    /** Overrides a key as an operator does. `limiter.setOverride` is the call of the application's code. */
     setOverride: (key: string, fields: object, policy = "api") =>
       admin.call("PUT", `/policies/${policy}/overrides`, { key, ...fields }),
     undo: ({ id }: { id: string }) => admin.call("POST", `/changes/${id}/undo`, {}),
@@ -128,23 +129,21 @@ describe("changes of an operator", CONCURRENTLY_WITH_REDIS, () => {
     limiter.setOverride("api", "bob", { limits: [hourly(30)] });
     await setOverride("ada", { limits: [hourly(40)] });
     await waitForLimit(limiter, "ada", 40);
-    const limitsOfAdaAndBob = () =>
-      ["ada", "bob"].flatMap((key) =>
-        limiter.describe("api", key).limits.map(({ limit }) => limit),
-      );
+    const limitsOf = (key: string) => limiter.describe("api", key).limits.map(({ limit }) => limit);
+    const limitsOfAdaAndBob = () => ({ ada: limitsOf("ada"), bob: limitsOf("bob") });
 
     // The overrides replace the only limit of the policy, whatever it is.
     limiter.setPolicy("api", { limits: [hourly(2)] });
-    assert.deepEqual(limitsOfAdaAndBob(), [40, 30]);
+    assert.deepEqual(limitsOfAdaAndBob(), { ada: [40], bob: [30] });
 
     limiter.setPolicy("api", { limits: upTo(5) });
     limiter.setPolicy("api", { limits: [hourly(2), ...upTo(5)] });
     // Of two limits, they replace the daily one, which they were written for.
-    assert.deepEqual(limitsOfAdaAndBob(), [2, 40, 2, 30]);
+    assert.deepEqual(limitsOfAdaAndBob(), { ada: [2, 40], bob: [2, 30] });
 
     limiter.setPolicy("api", { limits: [hourly(2), tokenBucket({ capacity: 3, refill: "1/s" })] });
     // Once that limit is gone, they replace none.
-    assert.deepEqual(limitsOfAdaAndBob(), [2, 3, 2, 3]);
+    assert.deepEqual(limitsOfAdaAndBob(), { ada: [2, 3], bob: [2, 3] });
     await waitForWarning(/change #1 overrides the limit "\/1d"/);
     await waitForWarning(/Policy api no longer has the limit "\/1d"/);
   });
@@ -167,7 +166,8 @@ describe("changes of an operator", CONCURRENTLY_WITH_REDIS, () => {
     const { warnings, join, admin, redis } = await setUp(t);
     await admin.service.drain();
     const limiter = await join();
-    // This warning ends the first inspection. Before it, Redis may have no mark to lose.
+    // The store inspects Redis now and then, and leaves a key there, by whose absence it later notices a loss.
+    // This warning shows that the first inspection is over.
     await eventually(async () => {
       await limiter.ping();
       assert.match(warnings.join(), /appendonly no/);
@@ -219,7 +219,7 @@ describe("changes of an operator", CONCURRENTLY_WITH_REDIS, () => {
   });
 });
 
-describe("code below the changes", CONCURRENTLY_WITH_REDIS, () => {
+describe("an operator's change wins over the application's code", CONCURRENTLY_WITH_REDIS, () => {
   for (const { blocked, key } of [
     { blocked: "eve", key: "eve" },
     { blocked: "org:*", key: "org:eve" },

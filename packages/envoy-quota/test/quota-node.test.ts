@@ -149,24 +149,37 @@ test("an idle bucket is abandoned after its refill time, and frees its share and
   world.limit = { capacity: 700, perSecond: 100 };
   await world.passSeconds(1);
 
-  for (const buckets of [1, 0]) {
+  const idleForFiveSeconds = () => {
     busy.wants(0);
     quiet.wants(200);
-    await world.passSeconds(5);
-    assert.equal(nodes[0].buckets, buckets);
-  }
+    return world.passSeconds(5);
+  };
+
+  await idleForFiveSeconds();
+  assert.equal(nodes[0].buckets, 1);
+  await idleForFiveSeconds();
+  assert.equal(nodes[0].buckets, 0);
 
   assert.equal(busy.received.at(-1), undefined);
   assert.equal(rates().quiet, 100);
 });
 
-for (const fault of ["closes its stream", "is silent", "loses its node"]) {
+type BusyAndQuiet = Awaited<ReturnType<typeof createBusyAndQuiet>>;
+
+const FAULTS: Record<string, (setUp: BusyAndQuiet) => unknown> = {
+  "closes its stream": ({ busy }) => busy.close(),
+  "is silent": () => undefined,
+  "loses its node": ({ nodes }) => nodes[0].close(),
+};
+
+for (const [fault, cause] of Object.entries(FAULTS)) {
   test(`the share of an Envoy that ${fault} is free only after it has expired`, async () => {
-    const { world, nodes, busy, quiet } = await createBusyAndQuiet();
-    if (fault === "closes its stream") busy.close();
-    if (fault === "loses its node") nodes[0].close();
+    const setUp = await createBusyAndQuiet();
+    const { world, busy, quiet } = setUp;
+    cause(setUp);
     busy.confirmMs = 60_000;
 
+    // The busy Envoy last reported 5 s ago. Its share still holds 12 s after that report, and no longer after 15 s.
     quiet.wants(200);
     await world.passSeconds(7);
     assert.equal(quiet.rate(), 10);
@@ -223,12 +236,15 @@ test("an overdraft ends at once, also if the limit is too slow for other changes
 
 test("shares stay while the log is unavailable, and after it comes back empty", async () => {
   const { world, nodes, busy, quiet, reportAndWait } = await createBusyAndQuiet();
+  const emptyLog = world.emptyLog();
 
-  for (const log of [FAILING_LOG, world.emptyLog()]) {
-    world.log = log;
-    for (let count = 0; count < 5; count += 1) await reportAndWait();
-    assert.equal(nodes[0].failure !== undefined, log === FAILING_LOG);
-  }
+  world.log = FAILING_LOG;
+  for (let count = 0; count < 5; count += 1) await reportAndWait();
+  assert.notEqual(nodes[0].failure, undefined);
+
+  world.log = emptyLog;
+  for (let count = 0; count < 5; count += 1) await reportAndWait();
+  assert.equal(nodes[0].failure, undefined);
 
   assert.ok(busy.messages > 10);
   assert.deepEqual(
@@ -283,7 +299,8 @@ test("3,000 keys with changing demand need at most one message a second", async 
     await world.passSeconds(0.5);
   }
 
-  assert.ok(busy.messages - messagesBefore + 2 <= 10, String(busy.messages - messagesBefore));
+  const messages = busy.messages - messagesBefore;
+  assert.ok(messages <= 8, `${messages} messages in ten seconds`);
 });
 
 test("if memory is full, buckets get equal shares and are not stored", async () => {

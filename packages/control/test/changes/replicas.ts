@@ -1,4 +1,4 @@
-// Replicas of the log of operators' changes, and changes for them. Every change here blocks or unblocks a key. Most keys
+// Replicas of the log of operators' changes, and changes for them. Each change blocks or unblocks a key. Most keys
 // are single letters, so block("ab") makes two changes.
 
 import { fc } from "tidegate-test-support/fast-check";

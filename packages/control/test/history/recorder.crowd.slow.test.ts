@@ -17,11 +17,8 @@ import { nameOf, TIERS } from "../../src/history/step.ts";
 import { unpack } from "../../src/history/step-codec.ts";
 import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
+import { createRecorder, neverExpires } from "./bare-recorder.ts";
 import { at, createClock, startRecording } from "./support.ts";
-
-/** The bucket of the policy "api" holds 100 units, so a request of this cost is always denied. */
-const TOO_COSTLY = 999;
-const neverExpires = () => false;
 
 /** The names of the steps that contain 03:00, one for each tier. */
 const STEPS_AT_THREE = TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00"))));
@@ -34,27 +31,14 @@ function stepsInRedis(redis: Redis, prefix: string, timers: Timers): StepStore {
     .steps;
 }
 
-/** Returns a function that records ten seconds with these denials. */
-function createRecorder(store: StepStore, node = "a") {
-  const { timers, jump } = createClock(at("03:00"));
-  const telemetry = new ServiceTelemetry({ api: collectPolicyFacts({ limits: [] }, "local") });
-  const readiness = { check: () => ({ store: "reachable" as const, circuits: [] }) };
-  const recorder = new Recorder({
-    node,
-    settings: HISTORY_DEFAULTS,
-    store,
-    telemetry,
-    readiness,
-    timers,
-    logger: console,
-  });
-
-  return (keys: readonly string[]) => {
-    for (const key of keys) telemetry.onDecision(decisionWith({ key, allowed: false }));
-    jump(10_000);
-    telemetry.rotate();
-    return recorder.flush();
-  };
+/** Starts the recorder of a node, and writes ten seconds with one denial for each of the `keys`. */
+function recordDenials(
+  store: StepStore,
+  { node, keys }: { node: string; keys: readonly string[] },
+) {
+  const { deny, rotate } = createRecorder(store, node);
+  for (const key of keys) deny(key);
+  return rotate();
 }
 
 /** Ways to make a key from random bytes, so that the keys hardly compress. */
@@ -67,15 +51,19 @@ const KEY_SHAPES = {
 for (const [name, keyOf] of Object.entries(KEY_SHAPES))
   test(`500 denied keys with ${name} keep their true counts`, async (t) => {
     const store = stepsInMemory(neverExpires);
-    const recordDenials = createRecorder(store);
+    const { deny, rotate } = createRecorder(store);
     const seeds = Array.from({ length: 500 }, (_, index) => hash("sha256", `${index}`, "buffer"));
     const counts = new Map<string, number>();
 
     for (let round = 0; round < 6; round += 1) {
-      // A byte of its hash gives each key 0 to 11 denials in this round.
-      const keys = seeds.flatMap((seed) => Array<string>(seed[20 + round]! % 12).fill(keyOf(seed)));
-      for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
-      await recordDenials(keys);
+      for (const seed of seeds) {
+        // The key is made from the first bytes of its seed. A later byte gives it 0 to 11 denials in this round.
+        const key = keyOf(seed);
+        const times = seed.subarray(20)[round]! % 12;
+        deny(key, { times });
+        counts.set(key, (counts.get(key) ?? 0) + times);
+      }
+      await rotate();
     }
 
     const [text] = await store.get([nameOf(60_000, Date.parse(at("03:00")))]);
@@ -95,13 +83,16 @@ test("80 nodes that write at once lose nothing, and hardly retry", {
   const swap = vi.spyOn(steps, "swap");
 
   await Promise.all(
-    Array.from({ length: 80 }, (_, node) => createRecorder(steps, `${node}`)(["eve"])),
+    Array.from({ length: 80 }, (_, node) =>
+      recordDenials(steps, { node: `${node}`, keys: ["eve"] }),
+    ),
   );
 
   t.annotate(`${swap.mock.calls.length} swaps`);
   // On average, at most two attempts for each node and tier.
   assert.ok(swap.mock.calls.length <= 2 * 80 * TIERS.length);
-  assert.doesNotMatch((await steps.get(STEPS_AT_THREE)).join(), /\n/, "all lines are merged");
+  // A stored step has a line for each write that has not been merged with the others yet.
+  assert.doesNotMatch((await steps.get(STEPS_AT_THREE)).join(), /\n/);
 
   // A write that had timed out arrives after all.
   await steps.swap(...swap.mock.calls[0]!);
@@ -115,7 +106,7 @@ test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, a
   const { timers, jump } = createClock(at("03:00"));
   const node = await startRecording(t, { store: redis.url }, timers);
   const steps = stepsInRedis(redis, "tidegate", timers);
-  await createRecorder(steps, "starved")(["eve", "eve"]);
+  await recordDenials(steps, { node: "starved", keys: ["eve", "eve"] });
   const explainEve = () => node.explain({ policy: "api", key: "eve", to: "now" });
 
   assert.match((await explainEve()).recent!.summary, /^2 requests were denied/);
@@ -124,22 +115,6 @@ test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, a
   const { gaps, recent } = await explainEve();
   assert.match(gaps!.join(), /Requests may be missing: starved crashed/);
   assert.match(recent!.summary, /^At least 2 requests/);
-});
-
-test("a search puts the whole word first, and a count beyond the bound is a minimum", async (t) => {
-  const { check, history, explain } = await startRecording(t, {}, createClock(at("03:00")).timers);
-  const [ann, joann] = ["192.0.2.1 ann@example.com", "192.0.2.2 joann@example.com"];
-  for (const key of [ann, ann, joann, joann, joann]) await check(key, TOO_COSTLY);
-  await check("ann@example.com");
-
-  const find = async (search: string) => (await history({ search })).matches!.map(({ key }) => key);
-  assert.deepEqual(await find("Ann@example.com"), [ann, joann, "ann@example.com"]);
-  assert.deepEqual(await find("ann 192.0.2.2"), [joann]);
-
-  // A tally keeps 600 denied keys, so these overfill it.
-  for (let key = 0; key < 600; key += 1) await check(`${key}`, TOO_COSTLY);
-  const { recent } = await explain({ policy: "api", key: ann, to: "now" });
-  assert.match(recent!.summary, /^At least 2 /);
 });
 
 test("a node that sees an outage still waits for its last write if the store answers", async () => {
@@ -168,7 +143,9 @@ test("a node that sees an outage still waits for its last write if the store ans
   assert.equal(writes, TIERS.length);
 });
 
-test("210 short jobs in an hour leave no gap, and displace no other process", async () => {
+test("an hour of short jobs leaves no gap, and displaces no other process", async () => {
+  // With one every 15 s, they all end within the step of 03:00.
+  const jobCount = 210;
   const store = stepsInMemory(neverExpires);
   const { timers, jump } = createClock(at("02:59"));
   const readiness = { check: () => ({ store: "reachable" as const, circuits: [] }) };
@@ -183,17 +160,17 @@ test("210 short jobs in an hour leave no gap, and displace no other process", as
   const earlier = start("earlier");
   jump(at("03:00"));
   earlier.telemetry.rotate();
-  for (let job = 0; job < 210; job += 1) {
+  for (let job = 0; job < jobCount; job += 1) {
     await start(`job@host:${job}`).recorder.close();
     jump(15_000);
   }
   await earlier.recorder.close();
-  await createRecorder(store, "running")([]);
+  await recordDenials(store, { node: "running", keys: [] });
 
   // The last tier is that of an hour. Its spans are the lifetimes of the processes.
   const { isCut, tallies, spans } = await unpack((await store.get(STEPS_AT_THREE)).at(-1)!);
   assert.equal(isCut, false);
-  assert.equal(tallies[0]!.denied, 210);
+  assert.equal(tallies[0]!.denied, jobCount);
   const others = spans.map(({ node }) => node).filter((node) => !node.startsWith("job@"));
   assert.deepEqual(others, ["earlier", "running"]);
 });

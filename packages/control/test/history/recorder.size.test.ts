@@ -21,21 +21,43 @@ import { at, createClock } from "./support.ts";
 
 const POLICIES = Array.from({ length: 100 }, (_, index) => `policy-${index}`);
 const HEALTHY = { ready: true, draining: false, store: "reachable" as const, circuits: [] };
+/** The bound that docs/admin.md promises. */
 const MAX_BYTES_OF_WEEK = 87e6;
 /** Its multiples are spread evenly between 0 and 1, so they stand in for random numbers. */
 const GOLDEN_FRACTION = 0.618_034;
 
-/** Sends 1,000 requests to each policy, by Zipf's law over 5,000 keys. The three busiest keys get half denied. */
+const ROUNDS = 12;
+const REQUESTS_PER_ROUND = 1_000;
+const KEYS_PER_POLICY = 5_000;
+const DENIED_KEYS = 3;
+
+/** Picks a key for a request by Zipf's law: rank 0 is the busiest, and rank N gets about 1/N of its requests. */
+function rankOf(serial: number): number {
+  const evenlySpread = (serial * GOLDEN_FRACTION) % 1;
+  return Math.floor(KEYS_PER_POLICY ** evenlySpread) - 1;
+}
+
+/** Sends a round of requests to each policy. The busiest keys have every other request denied. */
 function sendTraffic(telemetry: ServiceTelemetry, round: number): void {
   for (const [index, policy] of POLICIES.entries()) {
-    for (let count = 0; count < 1_000; count += 1) {
-      // Each policy has its own run of 12 rounds * 1,000 serial numbers. Rank 0 is the busiest key.
-      const serial = round * 1_000 + count + index * 12_000;
-      const rank = Math.floor(5_000 ** ((serial * GOLDEN_FRACTION) % 1)) - 1;
+    const firstSerial = (index * ROUNDS + round) * REQUESTS_PER_ROUND;
+    for (let count = 0; count < REQUESTS_PER_ROUND; count += 1) {
+      const rank = rankOf(firstSerial + count);
       const key = `user:${hash("sha1", `${index} ${rank}`).slice(0, 8)}`;
-      telemetry.onDecision(decisionWith({ policy, key, allowed: rank > 2 || count % 2 === 0 }));
+      const allowed = rank >= DENIED_KEYS || count % 2 === 0;
+      telemetry.onDecision(decisionWith({ policy, key, allowed }));
     }
   }
+}
+
+/** Asserts that a step has all policies and their denied keys, so that its size is that of a full one. */
+async function assertComplete(packed: string) {
+  const { tallies, isCut } = await unpack(packed);
+  assert.equal(tallies.length, POLICIES.length);
+  assert.equal(isCut, false);
+  for (const { keys } of tallies)
+    assert.equal(keys.filter((key) => key.denied > 0).length, DENIED_KEYS);
+  return { keysPerPolicy: tallies[0]!.keys.length };
 }
 
 test("a Redis that is nearly full gets no new step, and keeps room for the counts", {
@@ -84,7 +106,7 @@ test("a week of 100 busy policies is within the bound", {
   });
 
   // Record an hour, in twelve rounds of five minutes.
-  for (let round = 0; round < 12; round += 1) {
+  for (let round = 0; round < ROUNDS; round += 1) {
     sendTraffic(telemetry, round);
     jump(300_000);
     telemetry.rotate();
@@ -99,17 +121,14 @@ test("a week of 100 busy policies is within the bound", {
   );
   const bytesBefore = await usedBytes();
   for (const [index, { stepMs, keepMs }] of TIERS.entries()) {
-    const { tallies, isCut } = await unpack(packedSteps[index]!);
-    assert.equal(tallies.length, 100);
-    assert.equal(isCut, false);
-    for (const { keys } of tallies) assert.equal(keys.filter((key) => key.denied > 0).length, 3);
-    context.annotate(
-      `${stepMs} ms: ${packedSteps[index]!.length} bytes, ${tallies[0]!.keys.length} keys per policy`,
-    );
+    const packed = packedSteps[index]!;
+    const { keysPerPolicy } = await assertComplete(packed);
+    context.annotate(`${stepMs} ms: ${packed.length} bytes, ${keysPerPolicy} keys per policy`);
+
     for (let atMs = 0; atMs <= keepMs; atMs += stepMs) {
       await cluster.steps.swap(nameOf(stepMs, atMs), {
         before: null,
-        after: packedSteps[index]!,
+        after: packed,
         ttlMs: keepMs,
       });
     }

@@ -36,10 +36,10 @@ const CALLS = {
 } as const;
 type Route = keyof typeof CALLS;
 
-/** The token of each caller is its name. Each permission has a caller of its name, who has only that one. */
+/** The token of each caller is its name. For each permission, such as "hold", the caller "only-hold" has just that. */
 const GRANTS: Record<string, Grant> = {
   ...Object.fromEntries(
-    PERMISSIONS.map((permission) => [permission, { permissions: [permission] }]),
+    PERMISSIONS.map((permission) => [`only-${permission}`, { permissions: [permission] }]),
   ),
   "no-choice": { permissions: PERMISSIONS.filter((permission) => permission !== "choose") },
   "team-a": { permissions: PERMISSIONS, policies: ["a-*"] },
@@ -71,8 +71,7 @@ function toGrpcFields(fields: object): object {
     ...fields,
     limits_json: JSON.stringify(limits),
     requests: requests?.map(toGrpcFields),
-    // The only duration in these tests is "1ms".
-    duration_ms: duration && 1,
+    duration_ms: duration && Number.parseInt(duration, 10),
   };
 }
 
@@ -132,10 +131,10 @@ for (const frontend of ["HTTP", "gRPC"]) {
     test(`${frontend}: ${route} needs "${needed}", and "choose" for a plan or limits`, async (context) => {
       const send = await start(context, frontend);
       const attempts = [
-        ...PERMISSIONS.map((token) => ({
-          token,
+        ...PERMISSIONS.map((permission) => ({
+          token: `only-${permission}`,
           team: "a",
-          expected: token === needed ? 200 : 403,
+          expected: permission === needed ? 200 : 403,
         })),
         { token: "team-a", team: "a", expected: 200 },
         { token: undefined, team: "a", expected: 401 },
@@ -181,8 +180,8 @@ for (const frontend of ["HTTP", "gRPC"]) {
 
     assert.equal(await visibleFields("team-a", "vip-1"), "plan,override");
     assert.equal(await visibleFields("team-a", "k"), "");
-    assert.equal(await visibleFields("check", "vip-1"), "plan");
-    assert.equal(await visibleFields("check", "k"), "");
+    assert.equal(await visibleFields("only-check", "vip-1"), "plan");
+    assert.equal(await visibleFields("only-check", "k"), "");
   });
 
   test(`${frontend}: a rejected batch or refund changes no count`, async (context) => {
@@ -191,20 +190,20 @@ for (const frontend of ["HTTP", "gRPC"]) {
     await send("team-b", "check", singleOf("b"));
     await send("team-a", "refund", singleOf("b"));
     // Both checks count, and the refund of the other team does not.
-    assert.equal((await send("team-b", "check", singleOf("b"))).remaining, 98);
+    assert.equal((await send("team-b", "check", singleOf("b"))).remaining, 100 - 2);
 
     await send("team-a", "check-each", listOf("b"));
     await send("team-a", "check", listOf("b"));
     // Only this check counts, although the rejected lists began with a permitted request.
-    assert.equal((await send("team-a", "check", singleOf("a"))).remaining, 99);
+    assert.equal((await send("team-a", "check", singleOf("a"))).remaining, 100 - 1);
   });
 
   test(`${frontend}: a check with an id needs "check", and settling it needs "hold"`, async (context) => {
     const send = await start(context, frontend);
     const request = { ...singleOf("a"), id: "1" };
-    assert.equal((await send("check", "check", request)).status, 200);
+    assert.equal((await send("only-check", "check", request)).status, 200);
     assert.equal(
-      (await send("check", "settle", { requests: [singleOf("a")], id: "1" })).status,
+      (await send("only-check", "settle", { requests: [singleOf("a")], id: "1" })).status,
       403,
     );
   });

@@ -42,7 +42,8 @@ access:
     ops: { certificate: ops, permissions: [admin] }
     shop: { certificate: "spiffe://example.org/shop", tokenHash: "${hashToken("shop")}", permissions: [check] }`;
 /** Returns the YAML for mutual TLS. "cert", "key" and "ca" are the names of the files that `start` writes. */
-const mutualTls = (mode = "") => `tls: { cert: cert, key: key, clientCa: ca, ${mode} }`;
+const mutualTls = (moreOptions = "") =>
+  `tls: { cert: cert, key: key, clientCa: ca, ${moreOptions} }`;
 
 /** Starts a service from files. It has the old certificate, and trusts the clients of `ca`. */
 async function start(context: TestContext, yaml: string, ca = NEW.ca) {
@@ -102,37 +103,42 @@ test("the Redis protocol uses TLS, and identifies a client by its certificate", 
     return redis.call("TIDEGATE.CHECK", "api", "k").finally(() => redis.disconnect());
   };
 
+  // The reply is a decision, whose first field says that the request is allowed.
   assert.match(String(await check(NEW)), /^1,1,0,/);
   await assert.rejects(check({}), /NOAUTH.*client certificate/);
 });
 
-const SETTINGS = {
-  "required certificates": mutualTls() + ACCESS,
-  "optional certificates": mutualTls("clientCertificate: optional") + ACCESS,
-  "no access section": mutualTls(),
-};
+const SETTINGS = [
+  { column: "required", name: "required certificates", yaml: mutualTls() + ACCESS },
+  {
+    column: "optional",
+    name: "optional certificates",
+    yaml: mutualTls("clientCertificate: optional") + ACCESS,
+  },
+  { column: "noAccess", name: "no access section", yaml: mutualTls() },
+] as const;
 
 /** By the status of HTTP: OK, UNAUTHENTICATED and PERMISSION_DENIED. */
 const GRPC_CODES = { 200: 0, 401: 16, 403: 7 };
 
-/** The status of each client under each of the SETTINGS, in their order. shop.pem also has the common name "ops". */
+/** The status that each client gets under each of the SETTINGS. shop.pem also has the common name "ops". */
 const CLIENTS = [
-  { certificate: "shop", token: "", statuses: [200, 200, 200] },
-  { certificate: "ops", token: "", statuses: [403, 403, 200] },
-  { certificate: "ops", token: "shop", statuses: [200, 200, 200] },
-  { certificate: "shop", token: "wrong", statuses: [401, 401, 200] },
-  { certificate: "self-signed", token: "", statuses: [401, 401, 401] },
-  { certificate: "", token: "", statuses: [401, 401, 401] },
-  { certificate: "", token: "shop", statuses: [401, 200, 401] },
+  { certificate: "shop", token: "", required: 200, optional: 200, noAccess: 200 },
+  { certificate: "ops", token: "", required: 403, optional: 403, noAccess: 200 },
+  { certificate: "ops", token: "shop", required: 200, optional: 200, noAccess: 200 },
+  { certificate: "shop", token: "wrong", required: 401, optional: 401, noAccess: 200 },
+  { certificate: "self-signed", token: "", required: 401, optional: 401, noAccess: 401 },
+  { certificate: "", token: "", required: 401, optional: 401, noAccess: 401 },
+  { certificate: "", token: "shop", required: 401, optional: 200, noAccess: 401 },
 ] as const;
 
-for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
+for (const { column, name, yaml } of SETTINGS) {
   test(`certificates and tokens over HTTP and gRPC, with ${name}`, async (context) => {
     const { http, grpc } = await start(context, yaml);
-    for (const { certificate, token, statuses } of CLIENTS) {
+    for (const { certificate, token, ...statuses } of CLIENTS) {
       const identity = certificate ? { cert: pem(`callers/${certificate}`), key: NEW.key } : {};
       const headers = token ? { authorization: `Bearer ${token}` } : {};
-      const status = statuses[index]!;
+      const status = statuses[column];
       const client = `certificate "${certificate}", token "${token}"`;
       // The second connection of an agent resumes the TLS session of the first.
       const options = { ...identity, headers, agent: new Agent() };
@@ -231,7 +237,8 @@ test("renewed files apply to new connections and the metric; open connections st
 
   await connectGrpc(context, grpc.port, NEW).call("CheckLimit", CHECK);
   assert.equal(await peek(http.port, NEW), 200);
-  assert.equal(await peek(http.port, { ...OLD, ca: NEW.ca }), 401);
+  const oldClientTrustingNewServer = { cert: OLD.cert, key: OLD.key, ca: NEW.ca };
+  assert.equal(await peek(http.port, oldClientTrustingNewServer), 401);
   assert.notEqual(await expiry(NEW.ca), oldExpiry);
 });
 
@@ -254,9 +261,10 @@ test("a node sends and receives gossip with its renewed certificate", {
   const peer = await httpTransport({ listen: "127.0.0.1:0", members, tls: NEW });
   context.onTestFinished(() => peer.close());
   let received = 0;
+  const maxMessageBytes = 1_000_000;
   peer.open(() => {
     received += 1;
-  }, 1_000_000);
+  }, maxMessageBytes);
   const section = `{ port: ${port}, members: ["${peer.address}"], tls: { cert: cert, key: key, ca: ca } }`;
   const { peers, writeFiles } = await start(
     context,

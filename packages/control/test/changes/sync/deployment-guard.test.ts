@@ -1,7 +1,8 @@
 // A node's connection may lead to another Redis from one moment to the next, as when a tunnel moves from staging to
 // production. The node must not carry its changes into that deployment, but must write them back if its own Redis has
-// lost them. It takes a Redis without its log's secret for its own if that is the same server as before, or one that
-// has replaced it and did not run beside it for long. Each test starts two real servers.
+// lost them. Each deployment's log has a random `secret`, by which a node recognises it. If that is gone, the node
+// writes its changes back only to the same server as before, or to a replacement: a server that has not been running
+// beside the old one for long. Each test starts two real servers.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -63,11 +64,11 @@ async function openNode(
       server = next;
       return replica.catchUp();
     },
-    /** Blocks a key. With `serverForWrite`, the connection moves between reading the log and writing to it. */
-    block: (key: string, serverForWrite = server) =>
+    /** Blocks a key. With `writeTo`, the connection moves between reading the log and writing to it. */
+    block: (key: string, { writeTo = server } = {}) =>
       replica.update(function* (log) {
         yield;
-        server = serverForWrite;
+        server = writeTo;
         const order = { id: key, revision: log.revision + 1, at: log.nextTime(Date.now() - 1_000) };
         return [
           {
@@ -82,6 +83,9 @@ async function openNode(
       }),
   });
 }
+
+/** Starts a node that only gives the server a log of its own, and so makes it a deployment. */
+const foundDeployment = (server: Server) => openNode(server);
 
 const blockedKeysIn = async ({ client }: Server) =>
   (await client.zrange("t:{admin}:log", "0", "-1")).map((text) => JSON.parse(text).key).sort();
@@ -145,7 +149,7 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     await dashboard.block("eve");
 
     await dashboard.moveTo(production);
-    await openNode(production);
+    await foundDeployment(production);
     await dashboard.catchUp();
 
     assert.deepEqual(await blockedKeysIn(production), []);
@@ -169,12 +173,12 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     assert.deepEqual(await blockedKeysIn(production), ["eve"]);
   });
 
-  test("a dashboard without changes moves on, and does not give two deployments one id", async (t) => {
+  test("a dashboard without changes moves on, and does not give two deployments one secret", async (t) => {
     const [staging, production] = await startTwoServers(t);
     const dashboard = await openNode(staging, { onlyWatches: true });
-    const { secret } = (await openNode(production)).log;
+    const { secret } = (await foundDeployment(production)).log;
 
-    await dashboard.block("eve", production);
+    await dashboard.block("eve", { writeTo: production });
     assert.equal((await openNode(production)).log.secret, secret);
 
     await dashboard.moveTo(staging);
@@ -186,9 +190,10 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     const path = temporaryFolder("admin");
     await (await openNode(staging, { path, store: "staging" })).block("eve");
 
+    // The node restarts with the address of production, and later with that of a staging that has lost its log.
     await openNode(production, { path, store: "production" });
     await staging.client.flushall();
-    await openNode(staging);
+    await foundDeployment(staging);
     await openNode(staging, { path, store: "staging" });
 
     assert.deepEqual(await blockedKeysIn(staging), ["eve"]);

@@ -19,6 +19,9 @@ import { runHere } from "../support.ts";
 
 beforeAll(extendTimeouts);
 
+/** Wordings that are meant for developers, or that do not name the cause. */
+const JARGON = /gave no answer|fail-(open|closed)|next probe|by login/;
+
 /** Starts a node with an override for the key "raised", stops its Redis, and waits until the commands report that. */
 async function startOutage(context: Scope) {
   const redis = await startRedis();
@@ -66,7 +69,7 @@ describe("an outage", { skip: withoutRedis }, () => {
     ]) {
       const text = await outputOf(line);
       assert.ok((text.match(/no connection/g) ?? []).length <= 1, text);
-      assert.doesNotMatch(text, /gave no answer|fail-(open|closed)|next probe|by login/);
+      assert.doesNotMatch(text, JARGON);
     }
     assert.doesNotMatch(JSON.stringify(node.log.lines), /gave no answer|next probe/);
   });
@@ -94,15 +97,21 @@ describe("an outage", { skip: withoutRedis }, () => {
     }
   });
 
-  test("no edit of the file is proposed that a change would hide", async () => {
+  test("a rejected change proposes the same edit in the file", async () => {
     const { outputOf } = outage;
     assert.match(
       await outputOf("override set api other --unlimited --reason x"),
       /unlimited: true/,
     );
     assert.match(await outputOf("block api raised --reason x"), /Remove the key's other entry/);
-    assert.doesNotMatch(await outputOf("override set api raised --unlimited --reason x"), /file/);
     assert.match(await outputOf("policy set api --no-shadow --reason x"), /edit policies.api in/);
+  });
+
+  test("it does not propose the file if the key's stored override would win over it", async () => {
+    assert.doesNotMatch(
+      await outage.outputOf("override set api raised --unlimited --reason x"),
+      /file/,
+    );
   });
 
   test("afterwards, a new override replaces the block of the file", async (context) => {
@@ -116,38 +125,6 @@ describe("an outage", { skip: withoutRedis }, () => {
     });
     assert.equal((await node.check("raised")).allowed, true);
   });
-});
-
-test("neither a batch nor an undo lifts a later block of the file", async (context) => {
-  // Ann gets limits of 200 and 500 by batches, and is then blocked in the file. A blocked key has the limit 0.
-  const { api } = PATIENT_POLICIES;
-  const node = await startNode(context, { policies: { api: api! } });
-  const raise = (capacity: number) =>
-    node.batch({ set: [{ key: "ann", limits: bucket(capacity) }], author: "billing" });
-  const limitOfAnn = async () => (await node.check("ann")).limit;
-  const undoLast = async () => node.undo((await node.changes())[0]!);
-  const reloadWithOverrides = async (overrides: object[]) => {
-    const settings = { ports: TEST_CONFIGURATION.ports, policies: { api: { ...api, overrides } } };
-    await node.service.reload({ configuration: await createConfiguration(settings) });
-  };
-
-  await raise(200);
-  await raise(500);
-
-  await reloadWithOverrides([{ key: "ann", blocked: true }]);
-  assert.match((await raise(600)).conflicts[0]!.detail, /from the configuration file/);
-  assert.equal(await limitOfAnn(), 0);
-  await undoLast();
-  assert.equal(await limitOfAnn(), 0, "the undo of an earlier change");
-
-  const { revision } = await node.overrides();
-  await node.override({ key: "ann", limits: bucket(900), revision });
-  assert.equal(await limitOfAnn(), 900);
-  await undoLast();
-  assert.equal(await limitOfAnn(), 0, "the undo of the change that replaced the block");
-  // Without the block, the only change that was not undone applies.
-  await reloadWithOverrides([]);
-  assert.equal(await limitOfAnn(), 200);
 });
 
 test("under the example policies, the remedy is a new file", {

@@ -1,11 +1,12 @@
-// The admin commands, one after another against one node, whose policy "api" holds 100 units. Each step builds on those
-// before it. The node numbers its changes from #1, and `undo` and `--revision` refer to these numbers.
+// The admin commands against a node whose policy "api" holds 100 units. Each list of steps gets a new node, and each
+// step builds on those before it. The node numbers its changes, and `undo` and `--revision` refer to these numbers.
+// Change #1 is always the block of the key "z" in the set-up.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import { startNode } from "../../frontends/admin/support.ts";
 import { runHere } from "../support.ts";
 
@@ -19,7 +20,6 @@ interface Step {
   readonly exitCode?: number;
 }
 
-/** These make the changes #2 to #6. The block of "z" in the set-up is #1. */
 const OVERRIDE_STEPS: Step[] = [
   {
     line: "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
@@ -43,18 +43,17 @@ const OVERRIDE_STEPS: Step[] = [
   { line: "reset api a --reason r --json", output: /"kind":"reset"/ },
 ];
 
-/** These make the changes #7 to #10. */
 const POLICY_STEPS: Step[] = [
   { line: "policy set api --shadow --reason r", output: /policy api: shadow: true/ },
-  { line: "policy set api --no-shadow --reason r --revision 7", output: /shadow: false/ },
+  { line: "policy set api --no-shadow --reason r --revision 2", output: /shadow: false/ },
   { line: "policy set new --file new.yaml --reason r", output: /policy new: 3 per 1m/ },
   { line: "policy list", output: /new +3 per 1m \(local\)/ },
   { line: "policy export", output: /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/ },
   { line: "policy revert api --reason r", output: /as in the file/ },
-  { line: "changes", output: /^ *#10 .*\n *#1 /s },
+  { line: "changes", output: /^ *#5 .*\n *#1 /s },
 ];
 
-/** A grant adds units to a calendar window. The policy "paid" is change #11. */
+/** A grant adds units to a calendar window. */
 const GRANT_STEPS: Step[] = [
   {
     line: "policy set paid --limit calendar-window,limit=1000,per=month,name=month --reason r",
@@ -62,10 +61,10 @@ const GRANT_STEPS: Step[] = [
   },
   {
     line: "grant paid a 500 --limit month --id 7 --reason r",
-    output: /#12: .*500 more for "month" until 2/,
+    output: /#3: .*500 more for "month" until 2/,
   },
   // The same id makes no second grant.
-  { line: "grant paid a 500 --id 7 --reason r", output: /#12: / },
+  { line: "grant paid a 500 --id 7 --reason r", output: /#3: / },
   { line: "explain paid a", output: /1,500 of 1,500 left.*Grants +500 more/s },
   {
     line: "grant paid a 5 --period-end 2099-01-01T00:00Z --reason r",
@@ -93,30 +92,41 @@ const WRONG_ARGUMENTS: Step[] = [
   { line: "explain a --plan pro", output: /pass that policy before the key/, exitCode: 2 },
 ];
 
-test("each admin command does its work, or exits with 2 and the remedy", async (context) => {
+/** Starts a node. `run` carries out a step as the user "ada", in a folder with the file new.yaml. */
+async function setUp(context: TestContext) {
   const node = await startNode(context);
   const directory = temporaryFolder("admin");
   writeFileSync(
     join(directory, "new.yaml"),
     "limits: [{ algorithm: fixed-window, limit: 3, window: 1m }]",
   );
-  const url = ["--url", `http://127.0.0.1:${node.service.addresses.admin.port}`];
-  // A denial, whose id `explain` can look up. Its key has a control character, which must be printed escaped.
-  const { instance } = (await node.check("a\u009b", 101)).problem;
+  const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
   await node.override({ key: "z", blocked: true });
-  const steps: Step[] = [
-    { line: `explain ${instance}`, output: /"a\\u009b" in api.*api had 100 of 100 left/s },
-    ...OVERRIDE_STEPS,
-    ...POLICY_STEPS,
-    ...GRANT_STEPS,
-    ...WRONG_ARGUMENTS,
-  ];
 
-  for (const { line, output, exitCode = 0 } of steps) {
-    const args = [...line.split(" "), ...url];
+  async function run({ line, output, exitCode = 0 }: Step) {
+    const args = [...line.split(" "), "--url", url];
     const { code, stdout, stderr } = await runHere(args, { USER: "ada" }, directory);
-
     assert.equal(code, exitCode, `${line}: ${stderr}`);
     assert.match(code === 0 ? stdout : stderr, output);
   }
+  return { node, run };
+}
+
+for (const [title, steps] of Object.entries({
+  "an override is set, explained, replaced, removed and undone": OVERRIDE_STEPS,
+  "a policy is edited, added, exported and reverted": POLICY_STEPS,
+  "a grant adds units once, and only to a calendar window": GRANT_STEPS,
+  "wrong arguments exit with 2 and the remedy": WRONG_ARGUMENTS,
+})) {
+  test(title, async (context) => {
+    const { run } = await setUp(context);
+    for (const step of steps) await run(step);
+  });
+}
+
+test("explain finds a denial by its id, and escapes the control character in its key", async (context) => {
+  const { node, run } = await setUp(context);
+  const { instance } = (await node.check("a\u009b", 101)).problem;
+
+  await run({ line: `explain ${instance}`, output: /"a\\u009b" in api.*api had 100 of 100 left/s });
 });

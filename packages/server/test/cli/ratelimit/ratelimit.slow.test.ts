@@ -2,7 +2,7 @@
 // request has descriptors, which are written here as "user=ann" or "plan=pro path=/a1", and each is counted by the rule
 // that it matches. The command runs as a process with RULES, whose windows do not end during a test.
 //
-// The tests of one `describe` share a process and its counts, so their order matters.
+// The tests of one `describe` share a process and its counts. The first `describe` must therefore run in order.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -70,12 +70,14 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
     });
     assert.equal(await send("user=ann"), 200);
     assert.equal(await send("user=ann"), 429);
+  });
 
+  test("/json rejects a body without descriptors, or with an unknown field", async () => {
     for (const body of [{}, [], requestOf(), { ...requestOf("user=bob"), cost: 1 }])
       assert.equal((await post(body)).status, 400);
   });
 
-  test("the counters have the labels of the default mapper", async () => {
+  test("the counters have a label for each level of their rule, as in the original", async () => {
     for (const entries of ["ip=10.0.0.1", "ip=a.b.c", "plan=pro path=/a1"])
       for (const _ of [1, 2]) await send(entries);
     await send(descriptor("org=é:1", { limit: { requests_per_unit: 9, unit: "YEAR" } }));
@@ -84,9 +86,10 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
       Object.entries(values).map(([name, value]) => [`${name}{domain="edge",${labels}}`, value]);
     const allowedThenDenied = { total_hits: 2, within_limit: 1, near_limit: 1, over_limit: 1 };
     const expected = [
-      // These are the hits of the previous test.
+      // The test of /json has sent 4 + 1 + 1 hits of Ann, against a limit of 5.
       ...seriesOf('key1="user"', { total_hits: 6, within_limit: 5, near_limit: 1, over_limit: 1 }),
       ...seriesOf('key1="ip_10_0_0_1"', allowedThenDenied),
+      // The original splits the name of a metric at its dots, and keeps two parts. It escapes only those of an IPv4.
       ...seriesOf('key1="ip_a",key2="b"', allowedThenDenied),
       ...seriesOf('key1="plan_pro",key2="path_/a*"', { ...allowedThenDenied, shadow_mode: 1 }),
       ...seriesOf('key1="org_é_1"', { total_hits: 1, within_limit: 1 }),
@@ -126,17 +129,14 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
   });
 });
 
-describe("series have a bound, gRPC health has its name, and files are followed", () => {
+describe("a process that is started as /bin/ratelimit", () => {
   const scope = suiteScope();
   let service: Service;
   let grpc: ReturnType<typeof createGrpcClient>;
   beforeAll(async () => {
-    service = await startRatelimit(scope, RULES, {}, [
-      "/bin/ratelimit",
-      "-config=a",
-      "--help",
-      "b",
-    ]);
+    // Deployments of the original call it by this path, and may pass it anything.
+    const commandLine = ["/bin/ratelimit", "-config=a", "--help", "b"];
+    service = await startRatelimit(scope, RULES, {}, commandLine);
     grpc = createGrpcClient(service.addresses.grpc.port);
     scope.onTestFinished(() => grpc.close());
   });
@@ -189,7 +189,9 @@ describe("series have a bound, gRPC health has its name, and files are followed"
   });
 
   test("a changed file applies", async () => {
+    await send("ip=0");
     assert.equal(await send("ip=0"), 429);
+
     // The first limit of 1 is that of "ip".
     writeFileSync(service.file, RULES.replace(limit(1), limit(50)));
     await eventually(async () => assert.equal(await send("ip=0"), 200));
@@ -222,11 +224,12 @@ test("a failure of Redis is a gRPC error, but a denial stands and the probe pass
   await redis.stop();
   await assert.rejects(ask(requestOf("user=bob")), { code: grpcStatus.UNAVAILABLE });
   await assert.rejects(ask(requestOf("user=bob", "ip=1")), { code: grpcStatus.UNAVAILABLE });
+  // Like the original, /json reports every error with the status 400.
   assert.equal((await service.post(requestOf("user=bob"))).status, 400);
   // The limit of "bot" is 0, so its denial needs no Redis.
   assert.equal(await ask(requestOf("user=bob", "user=bot")), "OVER_LIMIT");
 
-  // This announces a field of 127 bytes, and ends.
+  // This announces a field of 127 bytes, and ends. It is denied, since Envoy may let a request pass after an error.
   const truncatedMessage = Buffer.from([0x0a, 0x7f]);
   assert.equal(await ask(truncatedMessage), "OVER_LIMIT");
 
@@ -293,12 +296,19 @@ test("SHADOW_MODE allows, and an unsupported variable is reported", {
 test("the probe can wait for the first limits of xDS", { tags: "long" }, async (t) => {
   const xds = { CONFIG_TYPE: "GRPC_XDS_SOTW", CONFIG_GRPC_XDS_SERVER_URL: "127.0.0.1:1" };
   const waitsForConfig = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: "true" };
-  const services = await Promise.all(
-    [xds, waitsForConfig, { ...xds, ...waitsForConfig }].map((variables) =>
-      startRatelimit(t, RULES, variables),
-    ),
+  const healthWith = async (variables: Record<string, string>) =>
+    (await startRatelimit(t, RULES, variables)).health();
+
+  const [notWaiting, withFiles, waitingForXds] = await Promise.all([
+    healthWith(xds),
+    healthWith(waitsForConfig),
+    healthWith({ ...xds, ...waitsForConfig }),
+  ]);
+
+  assert.deepEqual(
+    { notWaiting, withFiles, waitingForXds },
+    { notWaiting: 200, withFiles: 200, waitingForXds: 500 },
   );
-  assert.deepEqual(await Promise.all(services.map(({ health }) => health())), [200, 200, 500]);
 });
 
 test("a Cluster and Sentinels keep the counts", { tags: "long", skip: withoutRedis }, async (t) => {

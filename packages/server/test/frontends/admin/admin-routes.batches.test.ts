@@ -30,7 +30,7 @@ async function startWithPlans(context: TestContext) {
   return { node, batchAsBilling, planBatch, limits, revisionBeforeGrace: beforeGrace.revision };
 }
 
-test("a plan is no conflict: it goes below blocks and others' limits, and replaces the author's own", async (context) => {
+test("a plan is no conflict: it goes below blocks and others' limits, and replaces one's own", async (context) => {
   const { planBatch, limits } = await startWithPlans(context);
 
   assert.deepEqual(planBatch.conflicts, []);

@@ -1,4 +1,4 @@
-// An edit of a policy through the admin API lies on top of the file, and the next deployment may alter that file. So the
+// A policy edit through the admin API lies on top of the file, and the next deployment may alter that file. So the
 // change saves which limit it edits, and must stay with that limit, or else be reported as a problem. A limit is known
 // by its name, or by its period, as in "/1d". Unless a test deploys another, the policy "api" has the limits "burst" of
 // 10 and "month" of 100. `limits()` returns their sizes for the key "ada". A test's first change is #1.

@@ -1,4 +1,4 @@
-// A grant gives a key extra units in a calendar window, until the end of its period. Callers may choose a plan with each
+// A grant gives a key extra units in a calendar window, until the end of its period. Callers may name a plan in each
 // check, so the node goes by the plan with which the key was last charged. All tests use the key "a".
 
 import assert from "node:assert/strict";

@@ -160,7 +160,7 @@ test("a block that has moved to the file stays when its change is removed", asyn
   assert.equal(await node.limitOf("a"), 0);
 });
 
-test("the export keeps a file's block that is lifted only for a while, and omits a plan that ends during a block", async (context) => {
+test("the export keeps a block that is lifted briefly, and omits a plan that ends during a block", async (context) => {
   const node = await start(context, { overrides: [{ key: "a", blocked: true }] });
   await node.override({ key: "a", unlimited: true, for: "1h" });
   const { revision } = await node.override({ key: "b", plan: "pro", for: "1m" });
