@@ -1,4 +1,4 @@
-// Many checks at once, while the service stalls. The client sends a window of them and queues the rest. If those in
+// Many checks at once, while the service stalls. The client sends CALLS_IN_FLIGHT and queues the rest. If those in
 // flight time out, its circuit opens, and later becomes half-open to send a probe. The queued checks wait for that.
 //
 // The client's timers are manual. A decision of the service has the source "local"; one that the client had to make
@@ -15,6 +15,13 @@ import { connect, decide, serve } from "./support.ts";
 /** The number of calls that a client has in flight at once. */
 const CALLS_IN_FLIGHT = 500;
 const STEP_MS = 10;
+const TIMEOUT_MS = 250;
+/** Calls in flight survive a short stall, but are given up by this time. */
+const LOST_AFTER_MS = 1_350;
+/** This loses the calls in flight, and no queued one. */
+const LONG_STALL_MS = 2_000;
+/** Queued calls wait for the circuit, but are given up by this time. */
+const QUEUE_DEADLINE_MS = 5_200;
 
 function waitUnlessAborted(end: Promise<void> | undefined, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -23,7 +30,7 @@ function waitUnlessAborted(end: Promise<void> | undefined, signal: AbortSignal):
   });
 }
 
-/** Checks three windows of keys at once. The first endpoint stalls until `recover()`. */
+/** Checks 3 * CALLS_IN_FLIGHT keys at once. The first endpoint stalls until `recover()`. */
 async function startBatch(t: TestContext, { hasStandby = false } = {}) {
   const { url } = await serve(t);
   const timers = createManualTimers();
@@ -33,7 +40,7 @@ async function startBatch(t: TestContext, { hasStandby = false } = {}) {
   let circuitState: string | undefined;
   const client = connect(t, {
     url: hasStandby ? ["http://first", url] : "http://first",
-    timeout: "250ms",
+    timeout: `${TIMEOUT_MS}ms`,
     telemetry: {
       onWarning() {},
       onCircuitChange(change) {
@@ -82,8 +89,7 @@ test("a batch waits through a stall, and a single check does not", async (t) => 
 
   await advance(100);
   const single = decide(client);
-  // This is longer than the timeout of 250 ms.
-  await advance(300);
+  await advance(TIMEOUT_MS + 50);
 
   assert.equal(await single, "fail-open allows");
   assert.equal(await decide(client), "fail-open allows");
@@ -95,7 +101,7 @@ test("a batch waits through a stall, and a single check does not", async (t) => 
 test("a long stall loses only the calls in flight: the others wait for the circuit", async (t) => {
   const { advance, recover, sources } = await startBatch(t);
 
-  await advance(2_000);
+  await advance(LONG_STALL_MS);
   await recover();
 
   assert.deepEqual(await sources, { "fail-open": CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
@@ -104,7 +110,7 @@ test("a long stall loses only the calls in flight: the others wait for the circu
 test("the rest of a batch goes to the next endpoint", async (t) => {
   const { advance, sources } = await startBatch(t, { hasStandby: true });
 
-  await advance(1_350);
+  await advance(LOST_AFTER_MS);
 
   assert.deepEqual(await sources, { "fail-open": CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
 });
@@ -112,7 +118,7 @@ test("the rest of a batch goes to the next endpoint", async (t) => {
 test("in a lasting outage, onStoreFailure decides a batch at its deadline", async (t) => {
   const { advance, sources } = await startBatch(t);
 
-  await advance(5_200);
+  await advance(QUEUE_DEADLINE_MS);
 
   assert.deepEqual(await sources, { "fail-open": 3 * CALLS_IN_FLIGHT });
 });

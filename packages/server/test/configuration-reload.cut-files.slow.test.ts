@@ -117,22 +117,22 @@ test("a reload never removes access, also if an earlier reload has added it", as
   assert.match(JSON.stringify(log.lines), /not applied: access is missing; .*restart/);
 });
 
-test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
-  const environment = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
-  const open = accepted(await load(RULES, environment));
-  const closed = accepted(await load(RULES + ACCESS, environment));
+const ADMIN_TOKEN = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
 
-  assert.match((await rejectionsOf(closed, open)).join(), /^access is missing/);
-  assert.deepEqual(await rejectionsOf(open, open), []);
+test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
+  const withAccess = accepted(await load(RULES + ACCESS, ADMIN_TOKEN));
+  const withoutAccess = accepted(await load(RULES, ADMIN_TOKEN));
+
+  assert.match((await rejectionsOf(withAccess, withoutAccess)).join(), /^access is missing/);
+  assert.deepEqual(await rejectionsOf(withoutAccess, withoutAccess), []);
 });
 
 test("TIDEGATE_ADMIN_TOKEN does not hide it in a configuration from a worker thread either", async () => {
-  const environment = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
-  const closed = accepted(await load(RULES + ACCESS, environment));
+  const withAccess = accepted(await load(RULES + ACCESS, ADMIN_TOKEN));
   // A running service loads each new file in a worker, and receives a copy of the result.
-  const open = structuredClone(accepted(await load(RULES, environment)));
+  const withoutAccess = structuredClone(accepted(await load(RULES, ADMIN_TOKEN)));
 
-  assert.match((await rejectionsOf(closed, open)).join(), /^access is missing/);
+  assert.match((await rejectionsOf(withAccess, withoutAccess)).join(), /^access is missing/);
 });
 
 test("a reload never removes TLS", async () => {
@@ -141,36 +141,50 @@ test("a reload never removes TLS", async () => {
   assert.match((await rejectionsOf(secure, plain)).join(), /^tls is missing/);
 });
 
-for (const trigger of ["the file has settled", "SIGHUP"]) {
-  test(`a removed forward auth endpoint stays until ${trigger}`, async (context) => {
-    const { source, service, http, problems } = await serve(context, RULES);
-    const timers = createManualTimers();
-    const loads: Reloaded[] = [];
-    const options = { ...source, file: "tidegate.yaml" };
-    const follower = followFile(options, timers, (loaded) => loads.push(loaded));
-    /** Advances the timers in steps until the follower has loaded the file, and passes that to the service. */
-    const applyNext = (stepMs: number) =>
-      eventually(() => {
-        timers.advance(stepMs);
-        return service.reload(loads.shift() ?? assert.fail("nothing was loaded"));
-      });
-    context.onTestFinished(follower.stop);
-    const headers = { "x-forwarded-for": "192.0.2.1" };
-    const askForwardAuth = async () =>
-      (await http("GET", "/forward-auth/web", undefined, { headers })).status;
+/** Removes the forward auth endpoint from the file of a running service, which must hold that file back. */
+async function removeEndpoint(context: TestContext) {
+  const { source, service, http, problems } = await serve(context, RULES);
+  const timers = createManualTimers();
+  const loads: Reloaded[] = [];
+  const options = { ...source, file: "tidegate.yaml" };
+  const follower = followFile(options, timers, (loaded) => loads.push(loaded));
+  /** Advances the timers in steps until the follower has loaded the file, and passes that to the service. */
+  const applyNext = (stepMs: number) =>
+    eventually(() => {
+      timers.advance(stepMs);
+      return service.reload(loads.shift() ?? assert.fail("nothing was loaded"));
+    });
+  context.onTestFinished(follower.stop);
+  const headers = { "x-forwarded-for": "192.0.2.1" };
+  const askForwardAuth = async () =>
+    (await http("GET", "/forward-auth/web", undefined, { headers })).status;
 
-    writeFileSync(join(source.directory, "tidegate.yaml"), RULES.replace(/forwardAuth:\n.*\n/, ""));
-    await applyNext(POLL_FILES_MS);
-    assert.match(await problems(), /it removes forwardAuth.web, and may be half written/);
-    // The endpoint still exists, and denies this address because RULES blocks it.
-    assert.equal(await askForwardAuth(), 429);
-
-    if (trigger === "SIGHUP") follower.reload();
-    await applyNext(trigger === "SIGHUP" ? 0 : POLL_FILES_MS);
-    assert.equal(await askForwardAuth(), 404);
-    assert.equal(await problems(), "");
-  });
+  writeFileSync(join(source.directory, "tidegate.yaml"), RULES.replace(/forwardAuth:\n.*\n/, ""));
+  await applyNext(POLL_FILES_MS);
+  assert.match(await problems(), /it removes forwardAuth.web, and may be half written/);
+  // The endpoint still exists, and denies this address because RULES blocks it.
+  assert.equal(await askForwardAuth(), 429);
+  return { follower, applyNext, askForwardAuth, problems };
 }
+
+test("a removed forward auth endpoint stays until the file has settled", async (context) => {
+  const { applyNext, askForwardAuth, problems } = await removeEndpoint(context);
+
+  await applyNext(POLL_FILES_MS);
+
+  assert.equal(await askForwardAuth(), 404);
+  assert.equal(await problems(), "");
+});
+
+test("a removed forward auth endpoint stays until SIGHUP", async (context) => {
+  const { follower, applyNext, askForwardAuth, problems } = await removeEndpoint(context);
+
+  follower.reload();
+  await applyNext(0);
+
+  assert.equal(await askForwardAuth(), 404);
+  assert.equal(await problems(), "");
+});
 
 test("the blocks of a renamed policy are reported until it returns, or they are undone", async (context) => {
   const { admin, reload, problems } = await serve(context, POLICIES);

@@ -74,7 +74,7 @@ const KEY_FORMS = [
   },
   { frontends: envoyRule("{ key: a, value: x, policy: api }"), fitting: ["*"], misfits: ["x"] },
   { frontends: envoyRule("{ key: a, shared: true, policy: api }"), fitting: ["*"], misfits: ["x"] },
-  // A limit that Envoy sends with the request has the key NAME|VALUE|PERIOD.
+  // A limit that Envoy sends with the request has the key NAME|VALUE|WINDOW.
   {
     frontends: "envoy: { domains: { edge: { overridePolicy: api } } }",
     fitting: ["user|ann|*", "a|b|1d"],

@@ -1,17 +1,15 @@
 // A configuration may have 100,000 overrides, usually in a CSV file. To keep answering requests, the service loads such
-// a file in a worker thread, and receives the result in pieces. These tests cover that transfer, the sizes that a file
+// a file in a worker thread, and receives the result in pieces. These tests cover that load, the sizes that a file
 // may have, and reloads of the CSV file. sized(full, quick) picks the full count only for a release.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { MessageChannel } from "node:worker_threads";
 import { eventually } from "tidegate-test-support/eventually";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { inSlices } from "../../control/src/base/slices.ts";
 import { systemTimers } from "../../control/src/base/timers.ts";
-import { receivePieces, sendPieces } from "../src/base/pieces.ts";
 import { followFile } from "../src/cli/serve/follow-file.ts";
 import { loadAside } from "../src/cli/serve/load-aside.ts";
 import { CSV_HEADER } from "../src/config/overrides-csv.ts";
@@ -30,36 +28,12 @@ const POLICY = `policies:
       pro-plus: [{ algorithm: fixed-window, limit: 9, window: 1h }]
 `;
 /** Returns the files of POLICY with its overrides in c.csv. */
-const filesWithCsv = (rows: string) => ({
+const filesWithCsv = (csv: string) => ({
   "tidegate.yaml": `${POLICY}    overridesFile: c.csv\n`,
-  "c.csv": rows,
+  "c.csv": csv,
 });
 const linesOf = (length: number, write: (index: number) => string) =>
   Array.from({ length }, (_, index) => `${write(index)}\n`).join("");
-
-test("a large value arrives unchanged, and in many steps", () => {
-  // A long list and a large map, with values that JSON or a careless copy would lose.
-  const list = Array.from({ length: 5_000 }, (_, index) => ({ key: `${index}`, list: [index] }));
-  const names = Object.fromEntries([
-    ["__proto__", { list }],
-    ...list.map((item) => [`a${item.key}`, item]),
-  ]);
-  const value = { first: undefined, lists: [[], list, 1], names, last: Number.POSITIVE_INFINITY };
-  const { port1, port2 } = new MessageChannel();
-
-  sendPieces(port2, value);
-  const steps = receivePieces(port1);
-  let stepCount = 0;
-  let step = steps.next();
-  while (!step.done) {
-    stepCount += 1;
-    step = steps.next();
-  }
-  port1.close();
-
-  assert.deepEqual(step.value, value);
-  assert.ok(stepCount >= 60, `${stepCount} steps`);
-});
 
 test("the worker thread loads the same configuration as this thread", async () => {
   const count = sized(100_000, 2_000);
@@ -91,10 +65,11 @@ test("the import of thousands of Envoy rules is a valid file", async () => {
   });
 
   const { stdout } = await runHere(["config", "import", "e.yaml"], {}, directory);
+  // Each rule becomes a policy, and one more counts the limits that Envoy sends itself.
   assert.equal(Object.keys(accepted(await load(stdout)).policies).length, count + 1);
 });
 
-test("a CSV file that is cut after any character takes no plan or end from a customer", async () => {
+test("a CSV file that is cut after any character does not apply at once", async () => {
   const loadRows = (rows: string) =>
     inDirectory(filesWithCsv(rows), (directory) =>
       loadConfiguration({ environment: {}, directory }),

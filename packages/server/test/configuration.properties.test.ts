@@ -3,144 +3,22 @@
 // bytes. "Written" means plain data as a file has it, before the library's factories have made limits of it.
 
 import assert from "node:assert/strict";
-import {
-  burst,
-  calendarWindow,
-  concurrency,
-  createLimiter,
-  fixedWindow,
-  type Limit,
-  leakyBucket,
-  slidingLog,
-  slidingWindow,
-  tokenBucket,
-} from "tidegate";
+import { createLimiter, type Limit } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { asShared, type SharedTestStore } from "tidegate-test-support/stores";
 import { test } from "vitest";
 import { stringify } from "yaml";
+import {
+  FACTORIES,
+  nearlyValidFile,
+  validPolicies,
+  type WrittenLimit,
+} from "./config/arbitrary-files.ts";
 import { accepted, load, problemsOf } from "./config/support.ts";
 
 const encoder = new TextEncoder();
-
-// Valid limits, as a file has them.
-const name = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,20}$/);
-const count = fc.integer({ min: 1, max: 1_000_000 });
-const unit = fc.constantFrom("ms", "s", "m", "h", "d");
-const rate = fc
-  .tuple(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom("s", "m", "5s"))
-  .map(([units, per]) => `${units}/${per}`);
-const bucket = fc.record({
-  algorithm: fc.constant("token-bucket" as const),
-  capacity: count,
-  refill: rate,
-});
-const duration = fc
-  .tuple(fc.integer({ min: 1, max: 999 }), unit)
-  .map(([length, of]) => `${length}${of}`);
-const soft = fc.boolean();
-const limit = fc.integer({ min: 1, max: 1_000_000 });
-const windowed = <Name extends string>(algorithm: Name) => {
-  return fc.record(
-    { algorithm: fc.constant(algorithm), limit, window: duration, soft },
-    { requiredKeys: ["algorithm", "limit", "window"] },
-  );
-};
-const calendar = fc.record(
-  {
-    algorithm: fc.constant("calendar-window" as const),
-    limit,
-    per: fc.constantFrom("day" as const, "week" as const, "month" as const),
-    timeZone: fc.constantFrom("UTC", "Europe/Berlin", "America/St_Johns"),
-    soft,
-  },
-  { requiredKeys: ["algorithm", "limit", "per"] },
-);
-const leaky = fc.record({
-  algorithm: fc.constant("leaky-bucket" as const),
-  rate,
-  queue: fc.integer({ min: 0, max: 1_000 }),
-});
-const bursting = fc.record({
-  algorithm: fc.constant("burst" as const),
-  rate: fc.integer({ min: 1, max: 100 }).map((units) => `${units}/s`),
-  upTo: fc.integer({ min: 101, max: 200 }).map((units) => `${units}/s`),
-  for: fc.constantFrom("1s", "5s", "1m"),
-});
-const anyLimit = fc.oneof(
-  bucket,
-  windowed("fixed-window"),
-  windowed("sliding-window"),
-  windowed("sliding-log"),
-  calendar,
-  leaky,
-  bursting,
-);
-
-const CONCURRENCY_LIMIT = { algorithm: "concurrency" as const, limit: 3, ttl: "30s" };
-const FACTORIES = {
-  "token-bucket": tokenBucket,
-  "fixed-window": fixedWindow,
-  "sliding-window": slidingWindow,
-  "sliding-log": slidingLog,
-  "leaky-bucket": leakyBucket,
-  "calendar-window": calendarWindow,
-  concurrency,
-  burst,
-} as const;
-interface WrittenLimit {
-  readonly algorithm: keyof typeof FACTORIES;
-}
-
-/** At most three, because a burst counts as two of a policy's eight limits, and CONCURRENCY_LIMIT may be added. */
-const limits = fc
-  .array<WrittenLimit>(anyLimit, { minLength: 1, maxLength: 3 })
-  .map((list): WrittenLimit[] => list.map((limit, index) => ({ ...limit, name: `limit${index}` })));
-
-/** Up to four overrides with different keys. Each has one effect, and perhaps an end. */
-const overridesOf = (limitLists: fc.Arbitrary<WrittenLimit[]>) => {
-  const effect = fc.oneof(
-    fc.record({ limits: limitLists, only: fc.constant(true) }),
-    fc.constant({ unlimited: true }),
-    fc.constant({ blocked: true }),
-  );
-  const until = fc.constantFrom({}, { until: "2027-01-31T12:00:00Z" });
-  const keys = fc.uniqueArray(fc.stringMatching(/^[a-z:]{0,8}[g-z]\*?$/), { maxLength: 4 });
-  return keys.chain((drawnKeys) => {
-    const overrideFor = (key: string) => {
-      return fc.tuple(effect, until).map(([does, ends]) => ({ key, ...does, ...ends }));
-    };
-    return fc.tuple(...drawnKeys.map(overrideFor));
-  });
-};
-
-/** A valid policy. If it has a concurrency limit, so has each override that replaces its limits. */
-const policy = fc
-  .oneof(
-    limits,
-    limits.map((baseLimits) => [...baseLimits, CONCURRENCY_LIMIT]),
-  )
-  .chain((baseLimits) => {
-    const hasConcurrency = baseLimits.includes(CONCURRENCY_LIMIT);
-    const overrideLimits = hasConcurrency
-      ? limits.map((others) => [...others, CONCURRENCY_LIMIT])
-      : limits;
-    return fc.record(
-      {
-        limits: fc.constant(baseLimits),
-        nearLimit: fc.constantFrom("80%", 0.5, 1),
-        shadow: fc.boolean(),
-        idTtl: fc.constantFrom("10s", "1d"),
-        timeout: fc.constantFrom("1ms", "50ms", "1s"),
-        onStoreFailure: fc.constantFrom("allow", "deny", "local", "share"),
-        overrides: overridesOf(overrideLimits),
-      },
-      { requiredKeys: ["limits"] },
-    );
-  });
-const policies = fc.dictionary(name, policy, { minKeys: 1, maxKeys: 5 });
 
 /** Returns the limits that the library's factories make of the written ones. */
 function toLimits(written: readonly WrittenLimit[]): Limit[] {
@@ -172,7 +50,7 @@ const withoutFunctions = (policiesMade: object): unknown =>
 
 test("valid files are read as written", async () => {
   await fc.assert(
-    fc.property(policies, fc.boolean(), async (written, isFlowStyle) => {
+    fc.property(validPolicies, fc.boolean(), async (written, isFlowStyle) => {
       const text = stringify(
         { policies: written },
         { collectionStyle: isFlowStyle ? "flow" : "block" },
@@ -190,61 +68,6 @@ test("valid files are read as written", async () => {
     { numRuns: sized(60) },
   );
 });
-
-/** Any value, which is wrong for nearly every setting. */
-const anything = fc.anything({
-  maxDepth: 2,
-  values: [fc.string(), fc.double(), fc.boolean(), fc.constant(null)],
-});
-
-/** Rarely replaces a right value by any value, so that many files have no mistake or only one. */
-const mostly = <T>(right: fc.Arbitrary<T>) =>
-  fc.oneof({ weight: 40, arbitrary: right }, { weight: 1, arbitrary: anything });
-
-/** Leaves out rare settings most of the time. */
-const seldom = <T>(right: fc.Arbitrary<T>) =>
-  fc.oneof({ weight: 20, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary: right });
-
-/** A whole file, in which any value may be wrong and any two settings may clash. */
-const nearlyValidFile = fc.record(
-  {
-    store: mostly(
-      fc.constantFrom("memory", "redis://h", "redis+cluster://a,b", "redis+sentinel://a/m"),
-    ),
-    coordination: mostly(fc.constantFrom("local", "local", "central", "hybrid")),
-    host: mostly(fc.constantFrom("localhost", "::", "0.0.0.0")),
-    ports: mostly(
-      fc.record(
-        {
-          http: mostly(fc.integer({ min: 0, max: 9_999 })),
-          grpc: mostly(fc.integer({ min: 0, max: 9_999 })),
-        },
-        { requiredKeys: [] },
-      ),
-    ),
-    log: mostly(fc.constant({ level: "warn" })),
-    drain: mostly(fc.constantFrom({ timeout: "1s" }, { timeout: "1h" })),
-    policies: mostly(
-      fc.dictionary(
-        fc.oneof({ weight: 20, arbitrary: name }, { weight: 1, arbitrary: fc.string() }),
-        mostly(
-          fc.record(
-            {
-              limits: mostly(fc.array(mostly(anyLimit), { minLength: 1, maxLength: 8 })),
-              coordination: mostly(fc.constantFrom("local", "central", "hybrid")),
-              nearLimit: mostly(fc.constantFrom("80%", 0.5)),
-              overrides: mostly(overridesOf(limits)),
-              maxOvershoot: seldom(mostly(fc.constantFrom(0, 0.5, 1))),
-            },
-            { requiredKeys: ["limits"] },
-          ),
-        ),
-        { minKeys: 1, maxKeys: 3 },
-      ),
-    ),
-  },
-  { requiredKeys: ["policies"] },
-);
 
 test("accepted policies create a limiter; rejected ones have a reason", {
   tags: "long",

@@ -133,7 +133,7 @@ test("a duration without its unit is rejected", async () => {
   assert.match(problems.join(), /blockFor must be a duration with its unit.*got 15/);
 });
 
-test("a rule of Envoy that is an alternative without a limit is rejected", async () => {
+test("a rule of Envoy that is an alternative without a policy is rejected", async () => {
   const problems = rejected(await load(POLICIES + envoyRule("{ key: a, alternative: true }")));
   assert.match(problems.join(), /alternative has no effect/);
 });

@@ -5,13 +5,12 @@
 // Nothing refills. The policy "api" allows a key 100 units, and "login" two requests, by its limit "short".
 
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../../server/test/service-support.ts";
@@ -160,51 +159,63 @@ async function assertOutage(history: AskHistory) {
   );
 }
 
-for (const kind of ["files of peers", "Redis Cluster"]) {
-  const options = kind === "Redis Cluster" ? { tags: "long", skip: withoutRedis } : {};
-  test(
-    `${kind}: the history of all nodes is added up, and outlasts them`,
-    options,
-    async (context) => {
-      const directory = temporaryFolder("admin");
-      const redis = kind === "Redis Cluster" ? await startRedisCluster() : undefined;
-      context.onTestFinished(() => redis?.stop());
-      const { timers, jump } = createClock(at("03:00"));
-      const policies = {
-        login: { ...POLICIES.login!, coordination: "local" as const },
-        api: POLICIES.api!,
-      };
-      const peers = await gossipOf(2);
-      const start = (name: string, index: number) => {
-        const asPeer = {
-          ...peers[index],
-          data: { directory: join(directory, name), counts: false },
-        };
-        return startRecording(
-          context,
-          { policies, ...(redis ? { store: redis.url } : asPeer) },
-          timers,
-        );
-      };
+type Settings = Parameters<typeof startRecording>[1];
 
-      // Each of two nodes gets three logins, and denies one. Their successors add two more denials.
-      for (const denied of [2, 4]) {
-        const askedNode = await start("a", 0);
-        const nodes = [askedNode, await start("b", 1)];
-        for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
-        if (redis) jump(10_000);
+const LOCAL_LOGIN = {
+  login: { ...POLICIES.login!, coordination: "local" as const },
+  api: POLICIES.api!,
+};
 
-        await eventually(async () => {
-          const { key, gaps } = await askedNode.history({ policy: "login", key: "ann" });
-          assert.deepEqual(
-            { denied: key?.denied, limitName: key?.limitName, since: key?.since, gaps },
-            { denied, limitName: "short", since: at("03:00"), gaps: [] },
-          );
-        });
+/**
+ * Starts two nodes, and then two successors. Each node gets three logins and denies one, and the history must have all
+ * denials so far. With `waitMs`, that much time passes before the history is read.
+ */
+async function assertHistoryAddsUp(
+  context: TestContext,
+  settings: readonly [Settings, Settings],
+  { waitMs = 0 } = {},
+) {
+  const { timers, jump } = createClock(at("03:00"));
+  const start = (ofNode: Settings) =>
+    startRecording(context, { policies: LOCAL_LOGIN, ...ofNode }, timers);
 
-        await Promise.all(nodes.map(({ service }) => service.drain()));
-        jump(600_000);
-      }
-    },
-  );
+  for (const denied of [2, 4]) {
+    const askedNode = await start(settings[0]);
+    const nodes = [askedNode, await start(settings[1])];
+    for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
+    if (waitMs > 0) jump(waitMs);
+
+    await eventually(async () => {
+      const { key, gaps } = await askedNode.history({ policy: "login", key: "ann" });
+      assert.deepEqual(
+        { denied: key?.denied, limitName: key?.limitName, since: key?.since, gaps },
+        { denied, limitName: "short", since: at("03:00"), gaps: [] },
+      );
+    });
+
+    await Promise.all(nodes.map(({ service }) => service.drain()));
+    jump(600_000);
+  }
 }
+
+test("files of peers: the history of all nodes is added up, and outlasts them", async (context) => {
+  const peers = await gossipOf(2);
+  const asPeer = (index: number) => ({
+    ...peers[index],
+    data: { directory: temporaryFolder("admin"), counts: false },
+  });
+
+  await assertHistoryAddsUp(context, [asPeer(0), asPeer(1)]);
+});
+
+test("Redis Cluster: the history of all nodes is added up, and outlasts them", {
+  tags: "long",
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedisCluster();
+  context.onTestFinished(() => redis.stop());
+  const onRedis = { store: redis.url };
+
+  // A node writes its traffic to Redis only at the end of an interval.
+  await assertHistoryAddsUp(context, [onRedis, onRedis], { waitMs: 10_000 });
+});

@@ -9,8 +9,9 @@ import { existsSync, openSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { SOURCE_COMMAND, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
-import { type TestContext, test } from "vitest";
+import { beforeAll, describe, test } from "vitest";
 import { inDirectory } from "../../config/support.ts";
 import { AS_TERMINAL, execute, type Outcome, type Running, runHere, start } from "../support.ts";
 
@@ -34,7 +35,7 @@ interface Served extends Running {
 
 /** Starts the service on free ports, as on a terminal, and waits for its banner. */
 async function serve(
-  t: TestContext,
+  t: Scope,
   environment: Record<string, string> = {},
   file = TIDEGATE_COMMAND,
 ): Promise<Served> {
@@ -65,63 +66,88 @@ function logOf({ stdout, stderr }: Outcome): Record<string, unknown>[] {
     .map((line) => JSON.parse(line));
 }
 
-test("a service in memory loads neither the Redis store nor gossip", async (t) => {
-  const printLoadedModules = `process.getBuiltinModule("module").registerHooks({
-    load: (url, context, next) => (console.error(url), next(url, context)),
-  })`;
-  const NODE_OPTIONS = preload(printLoadedModules);
+/** Makes Node print the URL of each module that it loads. */
+const PRINT_LOADED_MODULES = preload(`process.getBuiltinModule("module").registerHooks({
+  load: (url, context, next) => (console.error(url), next(url, context)),
+})`);
 
-  const { stderr } = await serve(t, { NODE_OPTIONS }, SOURCE_COMMAND);
+test("a service in memory loads neither the Redis store nor gossip", async (t) => {
+  // Run from the sources, each module has a file whose name tells what it is.
+  const { stderr } = await serve(t, { NODE_OPTIONS: PRINT_LOADED_MODULES }, SOURCE_COMMAND);
 
   await eventually(() => assert.match(stderr(), /memory-store\.ts.*"started"/s));
   assert.doesNotMatch(stderr(), /src\/(stores\/redis|coordination\/(central|hybrid|gossip))\//);
-  assert.doesNotMatch(stderr(), /^node:http$/m, "its import loads the WebSocket client");
+  assert.doesNotMatch(
+    stderr(),
+    /^node:http$/m,
+    "an import of node:http would also load Node's WebSocket client",
+  );
 });
 
-test("with the example policies, five logins are allowed and the sixth is denied", async (t) => {
-  const { url, banner } = await serve(t);
-  assert.match(banner, /Tidegate \d+\.\d+\.\d+ is listening\./);
-  assert.match(banner, /no file: example policies/);
-  const ask = (...args: string[]) => runHere(["check", "login", "user:1", "--url", url, ...args]);
+describe("with the example policies", () => {
+  const scope = suiteScope();
+  let service: Served;
+  beforeAll(async () => {
+    service = await serve(scope);
+  });
+  const checkLogin = (key: string, ...options: string[]) =>
+    runHere(["check", "login", key, "--url", service.url, ...options]);
 
-  for (let left = 4; left >= 0; left -= 1) {
-    const { code, stdout, stderr } = await ask();
-    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
-    const nearNote = left <= 1 ? ", near the limit" : "";
-    const refillNote = "full again in [\\d.]+ [ms]+";
-    assert.match(
-      stdout,
-      new RegExp(`^allowed, ${left} of 5 remaining${nearNote}, ${refillNote} \\(login\\)\\n$`),
+  test("the banner says that there is no file", () => {
+    assert.match(service.banner, /Tidegate \d+\.\d+\.\d+ is listening\./);
+    assert.match(service.banner, /no file: example policies/);
+  });
+
+  test("five logins are allowed and the sixth is denied", async () => {
+    for (let left = 4; left >= 0; left -= 1) {
+      const { code, stdout, stderr } = await checkLogin("user:1");
+      assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
+      const nearNote = left <= 1 ? ", near the limit" : "";
+      const refillNote = "full again in [\\d.]+ [ms]+";
+      assert.match(
+        stdout,
+        new RegExp(`^allowed, ${left} of 5 remaining${nearNote}, ${refillNote} \\(login\\)\\n$`),
+      );
+    }
+
+    const denied = await checkLogin("user:1");
+    assert.equal(denied.code, 1);
+    assert.match(denied.stdout, /^denied, retry in [\d.]+ s \(login: 0 of 5 remaining\)\n$/);
+
+    const peeked = await checkLogin("user:1", "--peek");
+    assert.equal(peeked.code, 1);
+    assert.match(peeked.stdout, /^would be denied/);
+  });
+
+  test("--json prints the decision, and a cost of 0 is allowed even at the limit", async () => {
+    await checkLogin("user:2", "--cost", "5");
+
+    const { code, stdout } = await checkLogin("user:2", "--json", "--cost", "0");
+
+    assert.equal(code, 0);
+    assert.partialDeepStrictEqual(JSON.parse(stdout), {
+      allowed: true,
+      policy: "login",
+      key: "user:2",
+      limit: 5,
+    });
+  });
+
+  test("a cost above the limit is denied for good", async () => {
+    const tooCostly = await checkLogin("user:3", "--cost", "6");
+    assert.equal(tooCostly.code, 1);
+    assert.equal(
+      tooCostly.stdout,
+      "denied, and retrying will not help: 6 is above the limit of 5 (login)\n",
     );
-  }
+  });
 
-  const denied = await ask();
-  assert.equal(denied.code, 1);
-  assert.match(denied.stdout, /^denied, retry in [\d.]+ s \(login: 0 of 5 remaining\)\n$/);
-
-  const peeked = await ask("--peek");
-  assert.equal(peeked.code, 1);
-  assert.match(peeked.stdout, /^would be denied/);
-
-  const json = await ask("--json", "--cost", "0");
-  assert.equal(json.code, 0);
-  const { allowed, policy, key, limit } = JSON.parse(json.stdout) as Record<string, unknown>;
-  assert.deepEqual(
-    { allowed, policy, key, limit },
-    { allowed: true, policy: "login", key: "user:1", limit: 5 },
-  );
-
-  const tooCostly = await ask("--cost", "6");
-  assert.equal(tooCostly.code, 1);
-  assert.equal(
-    tooCostly.stdout,
-    "denied, and retrying will not help: 6 is above the limit of 5 (login)\n",
-  );
-
-  const misspelt = await runHere(["check", "lgin", "user:1", "--url", `${url}/`]);
-  assert.equal(misspelt.code, 2);
-  assert.equal(misspelt.stdout, "");
-  assert.match(misspelt.stderr, /^tidegate: unknown policy "lgin".*did you mean "login"\?\n$/);
+  test("a misspelt policy gets a suggestion", async () => {
+    const misspelt = await runHere(["check", "lgin", "user:1", "--url", `${service.url}/`]);
+    assert.equal(misspelt.code, 2);
+    assert.equal(misspelt.stdout, "");
+    assert.match(misspelt.stderr, /^tidegate: unknown policy "lgin".*did you mean "login"\?\n$/);
+  });
 });
 
 /** A file on a full disk. Only Linux has it. */
@@ -324,8 +350,10 @@ test("an invalid file exits with 2 and starts nothing", async () => {
 test("without a terminal, each line is JSON: also warnings, and the last error", {
   tags: "long",
 }, async () => {
-  const warnAndCrashOnSignal =
-    'process.on("SIGUSR2", () => { process.emitWarning("odd"); setImmediate(() => null.x); })';
+  const warnAndCrashOnSignal = `process.on("SIGUSR2", () => {
+    process.emitWarning("odd");
+    setImmediate(() => { throw new TypeError("a bug"); });
+  })`;
   const nodeOptions = [preload(warnAndCrashOnSignal)];
   // The misspelt variable causes a warning at the start.
   const environment = { ...ANY_PORTS, TIDEGATE_HTPP_PORT: "1" };

@@ -8,11 +8,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import Fastify from "fastify";
-import { systemTimers } from "tidegate-control/base";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { test, vi } from "vitest";
-import { withProgress } from "../../../src/cli/progress.ts";
+import { test } from "vitest";
 import { runHere } from "../support.ts";
 
 /** Returns `count` lines of an access log, at `second` seconds after noon. Each response has 7 bytes. */
@@ -24,7 +22,7 @@ function logLines(address: string, { count, second }: { count: number; second: n
 }
 
 /**
- * Each minute, a new visitor loads a page of 30 requests: 900 in all. From 12:10, a bot sends ten requests a second
+ * Each minute, a new visitor sends 30 requests at once: 900 in all. From 12:10, a bot sends ten requests a second
  * for half a minute: 300 in all. Each part has one visit and one second of the bot.
  */
 const logParts = Array.from({ length: 30 }, (_, index) => {
@@ -57,10 +55,10 @@ const runLine = (line: string) =>
     directory,
   );
 
-for (const page of ["README.md", "docs/simulation.md"]) {
-  test(`the command in ${page} prints its result`, async () => {
-    // The page marks two blocks for this test: the command, and then its output.
-    const [command, output] = codeBlocks(page).filter(({ flags }) =>
+for (const document of ["README.md", "docs/simulation.md"]) {
+  test(`the command in ${document} prints its result`, async () => {
+    // The document marks two blocks for this test: the command, and then its output.
+    const [command, output] = codeBlocks(document).filter(({ flags }) =>
       flags.test?.includes("replay-log"),
     );
     const { stdout, stderr, code } = await runLine(/simulate .*/.exec(command!.code)![0]);
@@ -91,7 +89,7 @@ test("the delays of a leaky bucket get a note", async () => {
   assert.match(stdout, /Denied: 0 of.*also delays requests/s);
 });
 
-test("with nodes, the coordinations are compared, and the page has the log's times and callers", async () => {
+test("with nodes, the coordinations are compared, and the HTML has the log's times and callers", async () => {
   const line = 'simulate access.log --limit "fixed-window limit=100 window=1m" --nodes 5';
   const { stdout } = await runLine(`${line} --html a.html`);
 
@@ -109,7 +107,7 @@ test("with nodes, the coordinations are compared, and the page has the log's tim
   assert.match(sticky.stdout, /Denied requests +200 +200\n/);
 });
 
-test("no option takes the name of a log for its value", async () => {
+test("a log may follow the options, and is rejected as the value of --html or --coordination", async () => {
   const line = 'simulate --limit "fixed-window limit=100 window=1m" --nodes 2';
   const { stdout } = await runLine(
     `${line} --html b.html --json --coordination local,central access.log`,
@@ -128,7 +126,7 @@ test("no option takes the name of a log for its value", async () => {
   );
 });
 
-test("recommend leaves room for a page in one logged second, and ends with this command", async () => {
+test("recommend prints a simulate command whose limit allows a visitor's 30 requests in a second", async () => {
   const { stdout } = await runLine("recommend access.log --window 1s --ladder 20,30 --key address");
   const proposal = /tidegate (simulate .*capacity=30 .* --key address)\n$/.exec(stdout)![1]!;
 
@@ -151,7 +149,7 @@ test("a scenario replays all of its log, or says how much it has left out", asyn
     return (await runLine("simulate a.yaml")).stdout;
   };
 
-  // At a cost of 5, the limit of 150 allows 30 requests: a whole page, but a tenth of what the bot sends.
+  // At a cost of 5, the limit of 150 allows 30 requests: a whole visit, but a tenth of what the bot sends.
   assert.match(
     await simulateScenario("traffic: [{ log: access.log, cost: 5 }]"),
     /Denied: 270 of 1,200/,
@@ -225,21 +223,6 @@ test("wrong input gets a remedy", async () => {
     const { code, stderr } = await runLine(`simulate ${line}`);
     assert.equal(code, 2, line);
     assert.match(stderr, message);
-  }
-});
-
-test("progress appears after two seconds, and only on a terminal", async () => {
-  let nowMs = 0;
-  vi.spyOn(systemTimers, "now").mockImplementation(() => nowMs);
-  for (const isTTY of [true, false]) {
-    const texts: string[] = [];
-    await withProgress({ isTTY, write: (text) => texts.push(text) }, (report) => {
-      report("gossip", 0.25);
-      nowMs += 2_000;
-      report("gossip", 0.5);
-    });
-    // "\r\x1b[K" erases the line of the terminal.
-    assert.deepEqual(texts, isTTY ? ["\r\x1b[K  gossip: 50 %", "\r\x1b[K"] : []);
   }
 });
 
