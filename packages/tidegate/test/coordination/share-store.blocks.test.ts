@@ -1,5 +1,5 @@
 // A limiter reaches a shared store through wrappers: one caches denials, one gives credit under "hybrid", and a
-// fallback decides during an outage. Each keeps state of its own, which must follow blocks and changes of the limits.
+// fallback decides during an outage. Each keeps state of its own, which must follow blocks, plans and changed limits.
 //
 // The tests call the wrapped store directly, without a limiter, always for the key "k".
 
@@ -14,7 +14,7 @@ import { createManualTimer, settled } from "../support/manual-timer.ts";
 import { withChoice } from "../support/with-choice.ts";
 
 const DAY_MS = 86_400_000;
-const month = fixedWindow({ name: "month", limit: 100, window: "30d" });
+const quota = fixedWindow({ name: "month", limit: 100, window: "30d" });
 const burst = tokenBucket({ name: "burst", capacity: 1_000, refill: "1000/s" });
 
 /** Opens two nodes on one store, and returns the first. `burstPolicy` and `quotaPolicy` are versions of one policy. */
@@ -27,49 +27,47 @@ async function createNode(
   const shared = createFaultyStore(clock);
   shared.nodes = 2;
   const burstPolicy = createPolicy("api", { limits: [burst], ...options });
-  const quotaPolicy = createPolicy("api", { limits: [month], ...options });
+  const quotaPolicy = createPolicy("api", { limits: [quota], ...options });
 
-  const openNode = () => {
-    const store = shared.open!({
+  const openStore = () => {
+    const storeFor = shared.open!({
       clock: withSteady(clock),
       timer,
       scheduler: { afterTick: (work) => void setImmediate(work) },
       random: { next: () => 0 },
       telemetry: undefined,
       expectedNodes: 2,
-    })(coordination);
+    });
+    const store = storeFor(coordination);
+    // A limiter would make these two calls when it starts.
     store.attach(undefined);
     store.use!(burstPolicy);
+    return store;
+  };
+  const store = openStore();
+  openStore();
 
-    return {
-      async check(policy = burstPolicy): Promise<Decision> {
-        const answer = Promise.resolve(store.check({ policy, key: "k", cost: 1 }) as Decision);
+  const part = { policy: burstPolicy, key: "k", cost: 0 };
+  const node = {
+    async check(policy = burstPolicy): Promise<Decision> {
+      const answer = Promise.resolve(store.check({ policy, key: "k", cost: 1 }) as Decision);
 
-        // The check is sent after the present tick, and may wait for a timer. Let both pass.
-        await settled();
-        await timer.advanceMs(5);
-        return answer;
-      },
-      usage: () => store.run({ kind: "usage", part: { policy: burstPolicy, key: "k", cost: 0 } }),
-      block: async (ms: number) => {
-        return store.run({
-          kind: "block",
-          part: { policy: burstPolicy, key: "k", cost: 0 },
-          forUs: 1_000 * ms,
-        });
-      },
-    };
+      // The check is sent after the present tick, and may wait for a timer. Let both pass.
+      await settled();
+      await timer.advanceMs(5);
+      return answer;
+    },
+    usage: () => store.run({ kind: "usage", part }),
+    block: async (ms: number) => store.run({ kind: "block", part, forUs: 1_000 * ms }),
   };
 
-  const node = openNode();
-  openNode();
   // The nodes count each other.
   await timer.advanceMs(10_000);
   return { node, burstPolicy, quotaPolicy, shared };
 }
 
 for (const coordination of ["central", "hybrid"] as const) {
-  test(`${coordination}: usage names the choice of the last charge`, async () => {
+  test(`${coordination}: usage names the plan of the last check`, async () => {
     const { node, burstPolicy } = await createNode(coordination);
 
     // A choice names the limits that a request has selected, as a plan does.
@@ -101,7 +99,7 @@ test("the fallback keeps inactive counts, and a block that the store did not get
   await node.check(burstPolicy);
 
   // This node's share is half of the 100 units, and two of them are taken.
-  assert.equal((await node.check(quotaPolicy)).remaining, 48);
+  assert.equal((await node.check(quotaPolicy)).remaining, 100 / 2 - 2);
 
   await assert.rejects(node.block(4_000), { code: "STORE_UNAVAILABLE" });
   assert.partialDeepStrictEqual(await node.check(), { limitName: "blocked", source: "fallback" });

@@ -1,12 +1,10 @@
-// Gossip keeps a record for each recent key, beside its count in the store, and these records have a memory budget. A
-// key is "active" while it gets requests on this node; its registers are the running totals that the nodes exchange. If
-// there is no room for another active key, one is evicted, but its count stays in the store.
+// Beside its count in the store, gossip keeps a record for each recent key, and these records have a memory budget. If
+// there is no room for another record, one is evicted, but its count stays in the store.
 
 import assert from "node:assert/strict";
 import type { GossipStatus } from "tidegate/internal";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
-import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
 import { CountingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
 import { validateGossip } from "../../../src/coordination/gossip/gossip-options.ts";
 import { GossipingStore } from "../../../src/coordination/gossip/gossiping-store.ts";
@@ -15,9 +13,12 @@ import { createPolicy } from "../../../src/policy/policy.ts";
 import { withSteady } from "../../../src/runtime/steady-clock.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
-import { nodeStateOf } from "./messages.ts";
 
 const LIMIT = 50;
+const MAX_RECENT_KEYS = 3;
+/** The budget that each recent key needs. */
+const BYTES_PER_KEY = 634;
+const LEAST_USED = "b";
 
 /** The four peers never answer. */
 const transport = {
@@ -28,7 +29,7 @@ const transport = {
   close() {},
 };
 
-/** Creates a node with room for three active keys, in a cluster of five. */
+/** Creates a node with room for `MAX_RECENT_KEYS`, in a cluster of five. */
 function createNode() {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -44,7 +45,7 @@ function createNode() {
     random,
     instance: "00000000000000aa",
     region: "",
-    maxBytes: 1_902, // Three active keys.
+    maxBytes: MAX_RECENT_KEYS * BYTES_PER_KEY,
     telemetry: {
       count: (name) => void countedEvents.push(name),
       gossipWatched: (given) => {
@@ -55,73 +56,88 @@ function createNode() {
     generation: () => 1,
     hasOverrides: () => false,
   });
-  return { store, policy, countedEvents, timer, status: () => status() };
-}
-
-test("a key beyond the maximum evicts the least used one, and has its whole limit in every call", async () => {
-  const { store, policy, timer, status, countedEvents } = createNode();
-  // The node gives up waiting for its peers after two seconds.
-  await timer.advanceMs(3_000);
-  assert.equal(status().joined, true);
-  const isAllowed = (key: string, cost = 1) => {
+  const isAllowed = (key: string, { cost = 1 } = {}) => {
     const decision = store.check({ policy, key, cost });
     return "allowed" in decision && decision.allowed;
   };
-
-  for (const [key, cost] of Object.entries({ a: LIMIT, b: 1, c: 2 }))
-    assert.equal(isAllowed(key, cost), true);
-  // The fourth key evicts "b", which has the fewest units.
-  const passed = Array.from({ length: 60 }, () => isAllowed("d")).filter(Boolean);
-  assert.equal(passed.length, LIMIT);
-  assert.equal(status().keys, 4);
-  assert.equal(status().recentKeys, 3);
-  assert.deepEqual(countedEvents, ["memory_evictions"]);
-
-  const take = async (key: string, cost: number) =>
+  /** Takes the other way into the store, that of lists and of checks with ids. */
+  const isAllowedAsCommand = async (key: string, { cost = 1 } = {}) =>
     (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision.allowed;
-  assert.equal(await take("e", LIMIT), true);
-  assert.equal(await take("e", 1), false);
-  assert.equal(isAllowed("b", LIMIT - 1), true);
-  assert.equal(isAllowed("b"), false, "its count has stayed");
-  // "d", "e" and the return of "b" have each evicted a key.
-  assert.equal(countedEvents.length, 3);
 
-  // If windows have ended and no node mentions their keys, the keys are forgotten and free their room.
-  await timer.advanceMs(200_000);
-  assert.equal(
-    status().keys,
-    status().recentKeys,
-    "only registers for the absent members are left",
-  );
+  return {
+    store,
+    policy,
+    countedEvents,
+    timer,
+    status: () => status(),
+    isAllowed,
+    isAllowedAsCommand,
+  };
+}
 
-  await timer.advanceMs(200_000);
-  assert.equal(status().keys, 0);
-  assert.equal(isAllowed("d", 40), true);
+/** Creates a node whose budget is full. Of its three keys, `LEAST_USED` has one unit. */
+async function createFullNode() {
+  const node = createNode();
+  // The node gives up waiting for its peers after two seconds.
+  await node.timer.advanceMs(3_000);
+  assert.equal(node.status().joined, true);
+
+  assert.equal(node.isAllowed("a", { cost: LIMIT }), true);
+  assert.equal(node.isAllowed(LEAST_USED, { cost: 1 }), true);
+  assert.equal(node.isAllowed("c", { cost: 2 }), true);
+  return node;
+}
+
+test("a key beyond the budget evicts one record, and has its whole limit", async () => {
+  const { store, status, countedEvents, isAllowed } = await createFullNode();
+
+  const passed = Array.from({ length: LIMIT + 10 }, () => isAllowed("d")).filter(Boolean);
+
+  assert.equal(passed.length, LIMIT);
+  assert.equal(status().keys, MAX_RECENT_KEYS + 1);
+  assert.equal(status().recentKeys, MAX_RECENT_KEYS);
+  assert.deepEqual(countedEvents, ["memory_evictions"]);
   await store.detach(undefined);
 });
 
-test("keys are found by policy and name, and take memory until they have no register and are idle", () => {
-  const usage = { bytes: 0 };
-  const keys = new CountedKeys(10_000, usage);
-  const apiKey = keys.findOrAdd("api", "k");
-  assert.equal(keys.findOrAdd("api", "k"), apiKey);
-  assert.equal(keys.find("login", "k"), undefined);
+test("a key beyond the budget has its whole limit in a command too", async () => {
+  const { store, isAllowedAsCommand } = await createFullNode();
 
-  // One key gets a register of a peer, and both become active.
-  const node = nodeStateOf("00000000000000bb");
-  node.recordWrite(keys.addRegister(node, 2, apiKey, 2), 2);
-  for (const policy of [apiKey.policyName, "login"]) keys.activate(policy, "k");
-  assert.equal(keys.size, 2);
-  assert.equal(keys.budget.recordsFill, usage.bytes / 10_000);
+  assert.equal(await isAllowedAsCommand("e", { cost: LIMIT }), true);
+  assert.equal(await isAllowedAsCommand("e"), false);
+  await store.detach(undefined);
+});
 
-  // Both become idle. Only the one with a register stays, until that is compacted.
-  keys.filterActive(() => false);
-  assert.equal(keys.size, 1);
-  assert.deepEqual(keys.find("api", "k"), apiKey);
+/** Creates a full node, on which two more keys have used up their limits. */
+async function createOverfullNode() {
+  const node = await createFullNode();
+  for (let time = 0; time < LIMIT + 10; time += 1) node.isAllowed("d");
+  await node.isAllowedAsCommand("e", { cost: LIMIT });
+  await node.isAllowedAsCommand("e");
+  return node;
+}
 
-  keys.compact(node, 2);
-  assert.equal(keys.size, 0);
-  assert.equal(usage.bytes, 0);
+test("the least used key is evicted, and keeps its count", async () => {
+  const { store, countedEvents, isAllowed } = await createOverfullNode();
+
+  assert.equal(isAllowed(LEAST_USED, { cost: LIMIT - 1 }), true);
+  assert.equal(isAllowed(LEAST_USED), false);
+  assert.equal(countedEvents.length, 3, "its return is the third eviction");
+  await store.detach(undefined);
+});
+
+test("keys are forgotten some time after their windows have ended", async () => {
+  const { store, timer, status, isAllowed } = await createOverfullNode();
+  isAllowed(LEAST_USED, { cost: LIMIT - 1 });
+  isAllowed(LEAST_USED);
+
+  await timer.advanceMs(200_000);
+  assert.equal(status().keys, status().recentKeys, "only records for the absent peers are left");
+
+  await timer.advanceMs(200_000);
+  assert.equal(status().keys, 0);
+  assert.equal(isAllowed("d", { cost: 40 }), true);
+  await store.detach(undefined);
 });
 
 test("a block is rejected, because it would hold on one node only", async () => {

@@ -1,58 +1,28 @@
-// Gossip under faults: networks that lose and repeat messages, nodes that restart, leave or sleep, and clocks that
-// differ or step. The nodes together must keep the limit, and no unit that a peer has received may be lost.
+// Gossip under faults: networks that lose and repeat messages, and nodes that restart, leave or sleep. The nodes
+// together must keep the limit, and no unit that a peer has received may be lost.
 //
 // Five nodes exchange their counts every 100 ms of virtual time. Tests of rates use the bucket "api", and run their
-// load for a few seconds before they measure. Tests of exact counts use "day", a window of 100 units; it is noon, so
-// that does not end.
+// load for a few seconds before they measure. Tests of exact counts use "day", a window of 100 units.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
-import { fixedWindow, tokenBucket } from "../../../src/index.ts";
-import { Cluster, type ClusterOptions } from "./cluster.ts";
+import type { Cluster } from "./cluster.ts";
+import {
+  CAPACITY,
+  createCluster,
+  DAY_LIMIT,
+  loadOf,
+  RATE,
+  remainingAt,
+  take,
+} from "./five-nodes.ts";
 import { ask, assertWithinPercent, createIdealLimiter } from "./load.ts";
-
-const CAPACITY = 100;
-const RATE = 100;
-const bucket = { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] };
-const day = { limits: [fixedWindow({ limit: 100, window: "1d" })] };
-const MINUTE_US = 60_000_000;
-const HOUR_US = 60 * MINUTE_US;
-const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
-
-async function createCluster(options: Partial<ClusterOptions> = {}, seed = 5): Promise<Cluster> {
-  const random = createSeededRandom(seed);
-  const policies = { api: bucket, day };
-  const cluster = new Cluster({ policies, nodes: 5, random, startUs: NOON_US, ...options });
-  await cluster.pass(1_000);
-  return cluster;
-}
-
-/** Returns a load on the policy "api", of this many requests a second at each node. */
-const loadOf = (perSecond: number, keys = ["k"], seed = 5) => {
-  return { policy: "api", keys, perSecond, random: createSeededRandom(seed, 1) };
-};
-
-const remainingAt = async (cluster: Cluster, node: number, policy: string, key = "k") => {
-  const { remaining } = await cluster.nodes[node]!.limiter.peek({ policy, key, cost: 0 });
-  return remaining;
-};
-
-/** Takes this many units on a node, over as many rounds as needed. */
-async function take(cluster: Cluster, node: number, units: number, policy: string, key = "k") {
-  let left = units;
-  for (let round = 0; round < 50 && left > 0; round += 1) {
-    left -= await cluster.ask(node, policy, key, left);
-    await cluster.pass(100);
-  }
-  assert.equal(left, 0, "allowed in the end");
-}
 
 /** Returns the units of "day" that a node counts for the first keys of "key:0", "key:1" and so on. */
 async function countUsed(cluster: Cluster, node: number, keys: number): Promise<number> {
   let used = 0;
   for (let key = 0; key < keys; key += 1) {
-    used += 100 - (await remainingAt(cluster, node, "day", `key:${key}`));
+    used += DAY_LIMIT - (await remainingAt(cluster, { node, key: `key:${key}` }));
   }
   return used;
 }
@@ -68,13 +38,17 @@ test("in steady overload all nodes together allow the limit in every second", {
   const load = loadOf(1_200, keys);
 
   await ask(cluster, load, 4_000, ideal);
-  const { units, ideal: max, worstSecond, idealSecond } = await ask(cluster, load, 8_000, ideal);
+  const allowed = await ask(cluster, load, 8_000, ideal);
 
-  assertWithinPercent(1, units, max);
-  assert.ok(worstSecond / idealSecond <= 1.04, `${worstSecond} of ${idealSecond} in a second`);
+  assertWithinPercent(1, allowed.units, allowed.ideal);
+  const peakRatio = allowed.worstSecond / allowed.idealSecond;
+  assert.ok(
+    peakRatio <= 1.04,
+    `the busiest second had ${peakRatio} times that of an exact limiter`,
+  );
 });
 
-test("the same holds with a third of all messages lost and a third of the rest duplicated", {
+test("the nodes keep the limit although 30 % of the messages are lost and 30 % are repeated", {
   tags: "long",
 }, async () => {
   const cluster = await createCluster();
@@ -92,7 +66,7 @@ test("the same holds with a third of all messages lost and a third of the rest d
 
 // Nodes that stop, restart, leave or sleep
 
-test("a stopped node is considered unreachable after a second, even with slow messages", async () => {
+test("a stopped node is considered unreachable within 1.7 s, even with slow messages", async () => {
   for (const latencyUs of [500, 45_000]) {
     const cluster = await createCluster();
     cluster.weather.latencyUs = latencyUs;
@@ -111,7 +85,7 @@ test("a stopped node is considered unreachable after a second, even with slow me
 
 test("a node that restarts with empty memory recovers its counts from peers", async () => {
   const cluster = await createCluster();
-  await take(cluster, 4, 60, "day");
+  await take(cluster, { node: 4, units: 60 });
   await cluster.pass(500);
 
   cluster.kill(4);
@@ -121,23 +95,24 @@ test("a node that restarts with empty memory recovers its counts from peers", as
   await cluster.pass(500);
   await joined;
 
-  assert.equal(await remainingAt(cluster, 4, "day"), 40);
+  assert.equal(await remainingAt(cluster, { node: 4 }), DAY_LIMIT - 60);
 
-  await take(cluster, 4, 10, "day");
+  await take(cluster, { node: 4, units: 10 });
   await cluster.pass(500);
-  for (const node of [0, 1, 2, 3]) assert.equal(await remainingAt(cluster, node, "day"), 30);
+  for (const node of [0, 1, 2, 3])
+    assert.equal(await remainingAt(cluster, { node }), DAY_LIMIT - 60 - 10);
 
   assert.equal(cluster.nodes[0]!.status().peers.length, 4);
   assert.ok(cluster.nodes[0]!.status().peers.every(({ state }) => state === "reachable"));
 });
 
-test("a node that restarts every second adds little load, and its allowed requests stay counted", {
+test("the units of a node that restarts every second stay counted", {
   tags: "long",
 }, async () => {
   const cluster = await createCluster();
 
-  for (let life = 0; life < 9; life += 1) {
-    await take(cluster, 4, 10, "day");
+  for (let restart = 0; restart < 9; restart += 1) {
+    await take(cluster, { node: 4, units: 10 });
     await cluster.pass(400);
     cluster.kill(4);
     cluster.start(4);
@@ -145,15 +120,15 @@ test("a node that restarts every second adds little load, and its allowed reques
   }
 
   for (const node of [0, 1, 2, 3, 4])
-    assert.equal(await remainingAt(cluster, node, "day"), 100 - 9 * 10);
+    assert.equal(await remainingAt(cluster, { node }), DAY_LIMIT - 9 * 10);
 });
 
 test("a node that leaves first sends its unsent counts", async () => {
   const cluster = await createCluster();
-  await take(cluster, 2, 5, "day");
+  await take(cluster, { node: 2, units: 5 });
 
   // All these units come within one round, just before the node closes.
-  let allowed = 0;
+  let allowed = 5;
   for (let key = 0; key < 300; key += 1) allowed += await cluster.ask(2, "day", `key:${key}`);
   allowed += await cluster.ask(2, "day", "k", 10);
 
@@ -162,10 +137,8 @@ test("a node that leaves first sends its unsent counts", async () => {
   await closed;
   await cluster.pass(500);
 
-  let counted = await countUsed(cluster, 0, 300);
-  // The first 5 units of "k" are not in `allowed`.
-  counted += 95 - (await remainingAt(cluster, 0, "day"));
-  assert.equal(counted, allowed);
+  const usedOfK = DAY_LIMIT - (await remainingAt(cluster, { node: 0, key: "k" }));
+  assert.equal((await countUsed(cluster, 0, 300)) + usedOfK, allowed);
 
   const change = cluster.nodes[0]!.changes.at(-1)!;
   assert.equal(change.peer.state, "left");
@@ -225,119 +198,6 @@ test("a node that slept for 30 s continues, without wrong denials or excess", {
   assertWithinPercent(3, later.units, 5 * RATE);
 });
 
-// Clocks
-
-test("clock skew and a clock step do not affect buckets, and hardly affect windows", {
-  tags: "long",
-}, async () => {
-  const skewsUs = [0, 40_000, -250_000, HOUR_US, 7];
-  const policies = {
-    api: bucket,
-    day,
-    minute: { limits: [fixedWindow({ limit: 300, window: "1m" })] },
-  };
-  const cluster = await createCluster({ policies, skewUs: (node) => skewsUs[node]! });
-  const load = loadOf(60);
-
-  await ask(cluster, load, 3_000);
-  const before = await ask(cluster, load, 5_000);
-  assertWithinPercent(3, before.units, 5 * RATE);
-
-  for (const step of [-2 * HOUR_US, 1.5 * MINUTE_US, 20 * MINUTE_US]) {
-    skewsUs[1]! += step;
-    const { units } = await ask(cluster, load, 10_000);
-    const max = 10 * RATE + CAPACITY;
-    assert.ok(units >= 9.5 * RATE && units <= max, `${units} after a step of ${step}`);
-  }
-
-  for (let node = 0; node < 5; node += 1) await take(cluster, node, 20, "minute");
-  await cluster.pass(500);
-  const left = await Promise.all(
-    [0, 1, 2, 3, 4].map((node) => remainingAt(cluster, node, "minute")),
-  );
-  // Node 3's clock is an hour ahead, so its windows begin with the others'. Those of node 1 no longer do.
-  for (const node of [0, 2, 3, 4]) assert.equal(left[node], 300 - 5 * 20, `${left}`);
-});
-
-test("gossip continues after the only clock is stepped back an hour", async () => {
-  let stepUs = 0;
-  const cluster = await createCluster({ skewUs: () => stepUs, hasSteadyClock: false, nodes: 3 });
-
-  stepUs = -HOUR_US;
-  await cluster.pass(500);
-  cluster.kill(2);
-  await cluster.pass(2_000);
-
-  assert.equal(cluster.nodes[0]!.changes.at(-1)!.peer.state, "unreachable");
-
-  await take(cluster, 0, 10, "day");
-  await cluster.pass(500);
-  assert.equal(await remainingAt(cluster, 1, "day"), 90);
-});
-
-// Memory, traffic and speed
-
-test("unused keys are eventually dropped on all nodes", { tags: "long" }, async () => {
-  const cluster = await createCluster();
-
-  for (let key = 0; key < 500; key += 1) await cluster.ask(key % 5, "api", `key:${key}`);
-  await cluster.pass(500);
-  for (const { status } of cluster.nodes) assert.equal(status().keys, 500);
-
-  await cluster.pass(180_000);
-  for (const { status } of cluster.nodes) {
-    assert.equal(status().keys, 0);
-    assert.equal(status().keysWaiting, 0);
-    assert.deepEqual([...status().debts()], [{ keys: 0, units: 0 }]);
-  }
-});
-
-test("a key that becomes active again is sent alone, without the node's full state", async () => {
-  const slow = { limits: [tokenBucket({ capacity: 100, refill: "1/m" })] };
-  const cluster = await createCluster({ policies: { api: bucket, day, slow }, nodes: 3 });
-
-  for (let key = 0; key < 400; key += 1) await cluster.ask(0, "slow", `key:${key}`, 2);
-  // Another node considers the key unused earlier than the node that reported it, and forgets it.
-  await cluster.pass(1_000);
-  for (let key = 0; key < 50; key += 1) {
-    await cluster.nodes[1]!.limiter.refund({ policy: "slow", key: `key:${key}`, cost: 1 });
-  }
-  cluster.weather.blocks = (from) => from === "node-1";
-  await cluster.pass(100_000);
-  cluster.weather.blocks = () => false;
-  await cluster.pass(2_000);
-
-  cluster.bytes = 0;
-  for (let key = 0; key < 50; key += 1) await cluster.ask(0, "slow", `key:${key}`);
-  await cluster.pass(1_000);
-
-  assert.ok(cluster.bytes < 40_000, `${cluster.bytes} bytes`);
-});
-
-test("a count reaches a hundred nodes in slightly more rounds than their logarithm", {
-  tags: "long",
-}, async () => {
-  const cluster = new Cluster({
-    policies: { api: bucket, day },
-    nodes: 100,
-    random: createSeededRandom(3),
-    startUs: NOON_US,
-  });
-  await cluster.pass(2_000);
-  assert.equal(await cluster.ask(17, "day", "k"), 1);
-
-  let rounds = 0;
-  for (let uninformed = 99; uninformed > 0 && rounds < 20; rounds += 1) {
-    await cluster.pass(100);
-    const known = await Promise.all(
-      cluster.nodes.map((_, node) => remainingAt(cluster, node, "day")),
-    );
-    uninformed = known.filter((remaining) => remaining === 100).length;
-  }
-
-  assert.ok(rounds <= 9, `${rounds} rounds`);
-});
-
 test("if the transport cannot open, ping() reports the reason and the node decides alone", async () => {
   const cluster = await createCluster({ nodes: 2 });
   cluster.openError = new Error("the address is in use");
@@ -351,7 +211,7 @@ test("if the transport cannot open, ping() reports the reason and the node decid
   for (let time = 0; time < 120; time += 1) {
     if ((await limiter.check(request)).allowed) allowed += 1;
   }
-  assert.equal(allowed, 100);
+  assert.equal(allowed, DAY_LIMIT);
 
   await limiter.refund({ ...request, cost: 5 });
   assert.equal((await limiter.check({ ...request, cost: 5 })).allowed, true);

@@ -13,6 +13,7 @@ import { below, createSeededRandom } from "../../../../simulator/src/world/seede
 import { CountedKey } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { MAX_SENT_UNITS } from "../../../src/coordination/gossip/wire/bytes.ts";
 import {
+  KINDS,
   MAGIC,
   MAX_VERSION,
   MESSAGE_VERSION,
@@ -40,8 +41,12 @@ const SECRET = "a secret of the cluster";
 
 /** The deliveries of each run with random bytes or damaged messages. */
 const ATTEMPTS = 3_000;
+/** Random bytes may happen to be a message, and flipped bits may spell new keys. */
+const MAX_VALID_BY_CHANCE = 100;
+const MAX_KEYS_BY_CHANCE = 20_000;
 
 interface TargetOptions {
+  /** From 1. Each test has its own, which shifts the seed of the whole run. */
   readonly seed: number;
   readonly secret?: string | undefined;
   readonly interval?: string;
@@ -99,9 +104,14 @@ async function assertUsable(cluster: Cluster): Promise<void> {
   const answer = await cluster.nodes[2]!.limiter.peek({ policy: "login", key: "fresh", cost: 0 });
   assert.ok(allowed >= 30, `${allowed} allowed`);
   assert.equal(answer.remaining, 100 - allowed);
-  // No broken number has reached the status. JSON prints one as null, here in the field before a lag.
-  const state = JSON.stringify(cluster.nodes[0]!.status());
-  assert.doesNotMatch(state, /null,"lag|NaN|Infinity/);
+  assertNoBrokenNumber(cluster.nodes[0]!);
+}
+
+/** NaN and Infinity appear in JSON as words inside a string, or else as null. The latter is sought before each lag. */
+function assertNoBrokenNumber(node: ClusterNode): void {
+  const json = JSON.stringify(node.status());
+  assert.doesNotMatch(json, /NaN|Infinity/);
+  assert.doesNotMatch(json, /null,"lag/);
 }
 
 function flipBit(bytes: Uint8Array, random: Random): void {
@@ -139,12 +149,13 @@ test("random bytes are rejected, with and without a secret", { tags: "long" }, a
     for (let time = 0; time < ATTEMPTS; time += 1) {
       const bytes = Uint8Array.from({ length: below(random, 200) }, () => below(random, 256));
       // Half of them begin as messages do, so that more than their first bytes is read.
-      if (time % 2 === 0) bytes.set([...MAGIC, MESSAGE_VERSION, time % 3].slice(0, bytes.length));
+      if (time % 2 === 0)
+        bytes.set([...MAGIC, MESSAGE_VERSION, time % KINDS.length].slice(0, bytes.length));
       cluster.deliver(node.address, bytes);
     }
 
     assert.equal(countMessages(node, "rejected") + countMessages(node, "received"), ATTEMPTS);
-    assert.ok(countMessages(node, "rejected") > 2_900);
+    assert.ok(countMessages(node, "rejected") > ATTEMPTS - MAX_VALID_BY_CHANCE);
     if (secret !== undefined) assert.equal(countMessages(node, "received"), 0);
     await assertUsable(cluster);
   }
@@ -164,27 +175,26 @@ test("corrupted, truncated, joined or repeated messages crash no node", {
       if (time % 100 === 0) await cluster.pass(10);
     }
 
-    assert.ok(countMessages(node, "rejected") > 1_000);
-    // A flipped bit may create a key that does not exist. A message creates no more keys than its bytes allow.
-    assert.ok(node.status().keys < before + 20_000, `${node.status().keys} keys`);
+    assert.ok(countMessages(node, "rejected") > ATTEMPTS / 3);
+    assert.ok(node.status().keys < before + MAX_KEYS_BY_CHANCE, `${node.status().keys} keys`);
     await assertUsable(cluster);
   }
 });
 
-test("corrupted pages of states crash no node", async () => {
+test("a corrupted line in its saved file crashes no node", async () => {
   const { cluster, random } = await createTarget({ seed: 11 });
-  // A saved line of gossip has a number, a mark, and a message in base64. Other lines are JSON arrays.
+  // A saved line of gossip has two words and a message in base64. Other lines are JSON arrays.
   const lines = cluster.nodes[0]!.save()
     .filter((line) => !line.startsWith("["))
     .map((line) => line.split(" "));
 
   for (let time = 0; time < sized(2_000, 100); time += 1) {
-    const [number, mark, message] = lines[below(random, lines.length)]!;
+    const [firstWord, secondWord, message] = lines[below(random, lines.length)]!;
     const bytes = Buffer.from(message!, "base64");
     for (let flips = 0; flips < 2; flips += 1) flipBit(bytes, random);
 
     cluster.kill(0);
-    const { save } = cluster.start(0, [`${number} ${mark} ${bytes.toString("base64")}`]);
+    const { save } = cluster.start(0, [`${firstWord} ${secondWord} ${bytes.toString("base64")}`]);
     for (let key = 0; key < 20; key += 1) await cluster.ask(0, "api", `user:${key}`);
     // Nothing is asserted: loading, deciding and saving must not throw.
     save();
@@ -313,17 +323,18 @@ test("any number of unknown nodes, keys and policies takes bounded memory", {
   const { echo } = await forgeAnswerHeader(cluster, node);
   const before = node.status().keys;
 
-  for (let life = 0; life < 800; life += 1) {
-    const liar = nodeStateOf(life.toString(16).padStart(16, "0"), `stranger-${life}:1`);
-    writeRegister(liar, new CountedKey(`policy-${life}`, `key-${life}`), { units: 5 });
+  const strangers = 800;
+  for (let index = 0; index < strangers; index += 1) {
+    const liar = nodeStateOf(index.toString(16).padStart(16, "0"), `stranger-${index}:1`);
+    writeRegister(liar, new CountedKey(`policy-${index}`, `key-${index}`), { units: 5 });
     const { instance, address } = liar;
     const header = headerOf({ kind: "ack", instance, address, echo });
     cluster.deliver(node.address, messageOf([[liar, 0]], 0, header));
   }
 
   const { keys, peers } = node.status();
-  assert.equal(keys, before + 800, "the nodes were accepted");
-  assert.ok(keys < 900 && peers.length < 900, `${keys} keys, ${peers.length} peers`);
+  assert.equal(keys, before + strangers, "the nodes were accepted");
+  assert.ok(Math.max(keys, peers.length) < strangers + 100, `${keys} keys, ${peers.length} peers`);
 
   await cluster.pass(200_000);
   // Only the keys of the set-up may be left.

@@ -19,6 +19,9 @@ const RATE = 100;
 const DAY_LIMIT = 300;
 const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
 
+/** The least part of the rate that the sides must use. These are tolerances for random traffic, not exact bounds. */
+const MIN_USE = { full: 0.93, share: 0.7, oneWayFull: 0.9, oneWayShare: 0.72 };
+
 const SIDES = {
   "two sides": [
     ["node-0", "node-1", "node-2"],
@@ -66,7 +69,9 @@ async function healAndAssertLimit(
 
   for (const { status } of cluster.nodes) {
     assert.ok(status().peers.every(({ state }) => state === "reachable"));
-    assert.ok([...status().debts()].at(-1)!.units <= CAPACITY);
+    // `debts()` yields running sums.
+    const totalDebt = [...status().debts()].at(-1)!;
+    assert.ok(totalDebt.units <= CAPACITY);
   }
 }
 
@@ -86,15 +91,11 @@ for (const [name, sides] of Object.entries(SIDES)) {
       await ask(cluster, load, 2_000);
       const { units } = await ask(cluster, load, 1_000 * PARTITION_SECONDS);
 
-      const asked = PARTITION_SECONDS * cluster.nodes.length * load.perSecond;
       const max = sides.length * (CAPACITY + PARTITION_SECONDS * RATE);
       assert.ok(units <= max, `${units} of ${max}`);
 
-      // Each side can use the rate, or all its requests if they are fewer.
-      const wanted =
-        sides.reduce((sum, side) => sum + Math.min(side.length * load.perSecond, RATE), 0) *
-        PARTITION_SECONDS;
-      assert.ok(units >= 0.93 * Math.min(wanted, asked), `${units} of ${wanted} wanted`);
+      const usable = sides.length * PARTITION_SECONDS * RATE;
+      assert.ok(units >= MIN_USE.full * usable, `${units} of ${usable}`);
       await healAndAssertLimit(cluster, load);
     }
   });
@@ -111,19 +112,23 @@ for (const [name, sides] of Object.entries(SIDES)) {
       // Each further side may add half a second of the rate, since it notices the partition late.
       const max = CAPACITY + PARTITION_SECONDS * RATE + 0.5 * RATE * (sides.length - 1);
       assert.ok(units <= max, `${units} of ${max}`);
-      assert.ok(units >= 0.7 * PARTITION_SECONDS * RATE, `${units} of ${max}`);
+      assert.ok(units >= MIN_USE.share * PARTITION_SECONDS * RATE, `${units} of ${max}`);
       await healAndAssertLimit(cluster, load);
     }
   });
 }
 
-test('a window in a partition: "full" allows it at most once per side, "share" once in total', {
-  tags: "long",
-}, async () => {
-  for (const { partition, max } of [
-    { partition: "full", max: 2 * DAY_LIMIT },
-    { partition: "share", max: DAY_LIMIT + 60 },
-  ] as const) {
+/** The nodes need some time to notice a partition, and to agree after it. These units may pass meanwhile. */
+const UNITS_UNTIL_NOTICED = 60;
+const UNITS_UNTIL_AGREED = 15;
+
+for (const { partition, rule, max } of [
+  { partition: "full", rule: "once on each side", max: 2 * DAY_LIMIT },
+  { partition: "share", rule: "once in total", max: DAY_LIMIT + UNITS_UNTIL_NOTICED },
+] as const) {
+  test(`"${partition}" allows the limit of a window at most ${rule}`, {
+    tags: "long",
+  }, async () => {
     const cluster = await createCluster(partition, 4);
     const load = loadOf(4, { perSecond: 20, policy: "day" });
     const before = await ask(cluster, load, 1_500);
@@ -131,17 +136,15 @@ test('a window in a partition: "full" allows it at most once per side, "share" o
     cluster.weather.sides = SIDES["two sides"];
     const { units } = await ask(cluster, load, 20_000);
     const total = before.units + units;
-    assert.ok(total <= max && total >= 200, `${partition}: ${total} of ${max}`);
+    assert.ok(total <= max && total >= (2 * DAY_LIMIT) / 3, `${total} of ${max}`);
 
     cluster.weather.sides = [];
     await cluster.pass(1_000);
     const healed = await ask(cluster, load, 3_000);
-    assert.ok(
-      healed.units <= Math.max(DAY_LIMIT - total, 0) + 15,
-      `${healed.units} more after healing`,
-    );
-  }
-});
+    const unused = Math.max(DAY_LIMIT - total, 0);
+    assert.ok(healed.units <= unused + UNITS_UNTIL_AGREED, `${healed.units} more after healing`);
+  });
+}
 
 test('"share": a cost above the share passes when the share is full, and is repaid', async () => {
   const limits = [tokenBucket({ capacity: 100, refill: "100/s" })];
@@ -162,10 +165,13 @@ test('"share": a cost above the share passes when the share is full, and is repa
   assert.ok(units >= 800 && units <= 1_000, `${units} of 1,000`);
 });
 
-test("a one-way partition allows no more than a full one, and heals", {
-  tags: "long",
-}, async () => {
-  for (const partition of ["full", "share"] as const) {
+for (const { partition, limitsAllowed, minUse } of [
+  { partition: "full", limitsAllowed: 2, minUse: MIN_USE.oneWayFull },
+  { partition: "share", limitsAllowed: 1, minUse: MIN_USE.oneWayShare },
+] as const) {
+  test(`"${partition}": a one-way partition allows no more than a two-way one, and heals`, {
+    tags: "long",
+  }, async () => {
     const cluster = await createCluster(partition, 6);
     const load = loadOf(6);
     await ask(cluster, load, 3_000);
@@ -175,12 +181,11 @@ test("a one-way partition allows no more than a full one, and heals", {
     cluster.weather.blocks = (from, to) => unheard.has(from) && !unheard.has(to);
     const { units } = await ask(cluster, load, 20_000);
 
-    const max = (partition === "full" ? 2 : 1) * (CAPACITY + 20 * RATE) + RATE;
-    assert.ok(units <= max, `${partition}: ${units} of ${max}`);
-    assert.ok(units >= 0.9 * 20 * RATE * (partition === "full" ? 1 : 0.8), `${units} of ${max}`);
+    const max = limitsAllowed * (CAPACITY + 20 * RATE) + RATE;
+    assert.ok(units <= max && units >= minUse * 20 * RATE, `${units} of ${max}`);
     await healAndAssertLimit(cluster, load);
-  }
-});
+  });
+}
 
 test("if the sides change during a partition, the worst split bounds the allowed requests", {
   tags: "long",

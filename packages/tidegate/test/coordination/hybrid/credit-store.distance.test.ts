@@ -1,152 +1,172 @@
 // Under "hybrid", a node allows requests from memory, on *credit*. Those units are a *debt* until it sends them to the
 // store as a *payment*, or until time forgives them. Here the store is so distant that its answers come after the
-// timeout of a check. The node must still limit a flood, and must not harm polite callers.
+// timeout of a check. The node must still limit a flood, and must not harm callers within their limit.
 //
 // With `asList`, each check is a list that has a second key too. `nodes.left()` reads the store, which knows only what
 // was paid.
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
-import { test } from "vitest";
-import { COUNT_NODES_MS, createHybridNodes } from "./hybrid-nodes.ts";
+import { describe, test } from "vitest";
+import { sendChecks } from "./credit-nodes.ts";
+import { COUNT_NODES_MS, createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
 
-const KEY = { policy: "api", key: "k" };
-const CAPACITY = 40;
-const REFILL_PER_SECOND = 10;
+const REQUEST = { policy: "api", key: "k" };
 const STEP_MS = 20;
 const ROUND_TRIP_MS = 240;
+const SHORT_TIMEOUT_MS = 50;
+const KINDS = [
+  { kind: "checks", asList: false },
+  { kind: "lists", asList: true },
+];
 
 const countAllowed = (decisions: Decision[]) => decisions.filter(({ allowed }) => allowed).length;
+const isFailOpen = ({ source }: Decision) => source === "fail-open";
 
-/** For ten seconds, one key sends five times its rate, and another one half of it. */
-async function sendFloodAndPoliteTraffic(settings: Partial<PolicyOptions>, { asList = false }) {
-  const limits = [tokenBucket({ capacity: CAPACITY, refill: `${REFILL_PER_SECOND}/s` })];
-  const nodes = createHybridNodes(limits, settings);
-  const { limiter, store, timer } = nodes;
-  await timer.advanceMs(COUNT_NODES_MS);
+/** Delays each answer of the store while `work` runs. */
+async function fromAfar({ store, timer }: HybridNodes, work: () => Promise<void>): Promise<void> {
   store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
-
-  const answers = { flood: [] as Decision[], polite: [] as Decision[] };
-  const check = async (key: keyof typeof answers) => {
-    const request = { policy: "api", key };
-    answers[key].push(
-      await limiter.check(asList ? [request, { ...request, key: `${key}-2` }] : request),
-    );
-  };
-
-  for (let ms = 0; ms < 10_000; ms += STEP_MS) {
-    void check("flood");
-    if (ms % 200 === 0) void check("polite");
-    await timer.advanceMs(STEP_MS);
-  }
-
+  await work();
   store.delay = undefined;
-  await timer.advanceMs(1_000);
+}
+
+async function closeAfterLateAnswers(nodes: HybridNodes): Promise<void> {
+  await nodes.timer.advanceMs(1_000);
   await nodes.close();
-  return answers;
 }
 
-for (const asList of [false, true]) {
-  for (const settings of [{}, { timeout: 50 }]) {
-    test(`a distant store limits only the flood: ${JSON.stringify({ ...settings, asList })}`, async () => {
-      const { flood, polite } = await sendFloodAndPoliteTraffic(settings, { asList });
+describe.each(KINDS)("a distant store limits only a flood of $kind", ({ asList }) => {
+  const CAPACITY = 40;
+  const REFILL_PER_SECOND = 10;
+  const SECONDS = 10;
+  const MODEST_GAP_MS = 200;
 
-      const exactInTenSeconds = CAPACITY + 10 * REFILL_PER_SECOND;
-      const ratioToExact = countAllowed(flood) / exactInTenSeconds;
-      assert.ok(ratioToExact >= 0.8 && ratioToExact <= 1.25, `${ratioToExact}`);
-      assert.equal(countAllowed(polite), 50, "five requests in each second");
+  /** The key "flood" sends five times its rate, and the key "modest" half of it. */
+  async function sendTraffic(settings: Partial<PolicyOptions>) {
+    const limits = [tokenBucket({ capacity: CAPACITY, refill: `${REFILL_PER_SECOND}/s` })];
+    const nodes = createHybridNodes(limits, settings);
+    await nodes.timer.advanceMs(COUNT_NODES_MS);
 
-      // Until its first late answer, the store seems to be down. The nodes must then be counted again.
-      // So with the short timeout, only the second half of the polite requests is judged.
-      const withStoreUp = settings.timeout ? polite.slice(25) : [...polite, ...flood];
-      assert.ok(withStoreUp.every(({ source }) => source !== "fail-open"));
+    const answers = { flood: [] as Decision[], modest: [] as Decision[] };
+    const check = async (key: keyof typeof answers) => {
+      const request = { policy: "api", key };
+      const list = [request, { ...request, key: `${key}-2` }];
+      answers[key].push(await nodes.limiter.check(asList ? list : request));
+    };
+    await fromAfar(nodes, async () => {
+      for (let ms = 0; ms < 1_000 * SECONDS; ms += STEP_MS) {
+        void check("flood");
+        if (ms % MODEST_GAP_MS === 0) void check("modest");
+        await nodes.timer.advanceMs(STEP_MS);
+      }
     });
+    await closeAfterLateAnswers(nodes);
+    return answers;
   }
-}
 
-/** The first node is too far from the store, and has used up a day's limit. The second one is near. */
-async function exhaustFromAfar({ asList = false, shadow = false }) {
-  const nodes = createHybridNodes(
-    [fixedWindow({ limit: 20, window: "1d" })],
-    { timeout: 50, shadow },
-    { count: 2 },
-  );
-  const { limiter, store, timer } = nodes;
+  function assertOnlyFloodIsLimited(flood: Decision[], modest: Decision[]): void {
+    const ratioToExact = countAllowed(flood) / (CAPACITY + SECONDS * REFILL_PER_SECOND);
+    assert.ok(ratioToExact >= 0.8 && ratioToExact <= 1.25, `${ratioToExact}`);
+    assert.equal(countAllowed(modest), (1_000 * SECONDS) / MODEST_GAP_MS);
+  }
 
-  /** Sends a request to the distant node every 100 ms. Returns the number of allowed ones. */
-  const sendFor = async (durationMs: number, { cost = 1 } = {}) => {
-    store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
-    const request = { ...KEY, cost };
-    const answers = [];
-    for (let ms = 0; ms < durationMs; ms += 100) {
-      answers.push(limiter.check(asList ? [{ ...KEY, key: `${ms}` }, request] : request));
-      await timer.advanceMs(100);
-    }
-    store.delay = undefined;
-    return countAllowed(await Promise.all(answers));
-  };
-  const close = async () => {
-    await timer.advanceMs(1_000);
-    await nodes.close();
-  };
+  test("with the default timeout, the store never seems to be down", async () => {
+    const { flood, modest } = await sendTraffic({});
 
-  await sendFor(4_000);
-  return { store, nearNode: nodes.limiters[1]!, sendFor, close };
-}
-
-for (const asList of [false, true])
-  test(`a reset on another node ends a distant node's denial${asList ? " of a list" : ""}`, async () => {
-    const { store, nearNode, sendFor, close } = await exhaustFromAfar({ asList });
-
-    store.calls.length = 0;
-    assert.equal(await sendFor(2_000, { cost: 5 }), 0);
-    assert.equal(await sendFor(700), 0, "a larger cost does not replace the denial");
-
-    // The node denies by itself. Only now and then does it ask the store whether the denial still holds.
-    assert.equal(store.calls.filter((call) => call.startsWith("peek")).length, 3);
-
-    await nearNode.reset(KEY);
-    await sendFor(1_200);
-    assert.equal(await sendFor(500), 5, "all five requests are allowed");
-    await close();
+    assertOnlyFloodIsLimited(flood, modest);
+    assert.deepEqual([...modest, ...flood].filter(isFailOpen), []);
   });
 
-test("in shadow mode, a distant node puts no key into debt", async () => {
-  const { nearNode, close } = await exhaustFromAfar({ shadow: true });
+  test("with a short timeout, the store seems to be down only at first", async () => {
+    const { flood, modest } = await sendTraffic({ timeout: SHORT_TIMEOUT_MS });
 
-  await nearNode.refund({ ...KEY, cost: 5 });
-  assert.equal((await nearNode.peek({ ...KEY, cost: 0 })).remaining, 5);
-  await close();
+    assertOnlyFloodIsLimited(flood, modest);
+    const secondHalf = modest.slice(modest.length / 2);
+    assert.deepEqual(secondHalf.filter(isFailOpen), []);
+  });
 });
 
-for (const asList of [false, true]) {
-  test(`until nodes are counted, quiet ${asList ? "lists" : "keys"} cost a slow store nothing`, async () => {
-    const nodes = createHybridNodes(
-      [fixedWindow({ limit: 40, window: "1m" })],
-      { timeout: 50 },
-      { asList },
-    );
-    const { limiter, store, timer } = nodes;
+describe("a distant node that has used up a day's limit", () => {
+  const GAP_MS = 100;
 
+  async function exhaustFromAfar({ asList = false, shadow = false }) {
+    const limits = [fixedWindow({ limit: 20, window: "1d" })];
+    const nodes = createHybridNodes(limits, { timeout: SHORT_TIMEOUT_MS, shadow }, { count: 2 });
+
+    /** Sends requests to the distant node, `GAP_MS` apart. Returns the number of allowed ones. */
+    const send = async ({ times, cost = 1 }: { times: number; cost?: number }) => {
+      const request = { ...REQUEST, cost };
+      const answers: Promise<Decision>[] = [];
+      await fromAfar(nodes, async () => {
+        for (let ms = 0; ms < times * GAP_MS; ms += GAP_MS) {
+          const list = [{ ...REQUEST, key: `${ms}` }, request];
+          answers.push(nodes.limiter.check(asList ? list : request));
+          await nodes.timer.advanceMs(GAP_MS);
+        }
+      });
+      return countAllowed(await Promise.all(answers));
+    };
+
+    await send({ times: 40 });
+    return { nodes, nearNode: nodes.limiters[1]!, send };
+  }
+
+  test.each(KINDS)(
+    "denies $kind of any cost, until it finds a reset by another node",
+    async ({ asList }) => {
+      const { nodes, nearNode, send } = await exhaustFromAfar({ asList });
+
+      nodes.store.calls.length = 0;
+      assert.equal(await send({ times: 20, cost: 5 }), 0);
+      assert.equal(await send({ times: 7, cost: 1 }), 0);
+      const peeks = nodes.store.calls.filter((call) => call.startsWith("peek"));
+      assert.equal(peeks.length, 3, "in these 2.7 s, it asks the store about once a second");
+
+      await nearNode.reset(REQUEST);
+      const requestsUntilNextPeek = 12;
+      await send({ times: requestsUntilNextPeek });
+      assert.equal(await send({ times: 5 }), 5);
+      await closeAfterLateAnswers(nodes);
+    },
+  );
+
+  test("puts no key into debt in shadow mode", async () => {
+    const { nodes, nearNode } = await exhaustFromAfar({ shadow: true });
+
+    await nearNode.refund({ ...REQUEST, cost: 5 });
+
+    assert.equal((await nearNode.peek({ ...REQUEST, cost: 0 })).remaining, 5);
+    await closeAfterLateAnswers(nodes);
+  });
+});
+
+async function openCircuitByLateAnswers({ limiter, timer }: HybridNodes): Promise<void> {
+  for (let ms = 0; ms < 1_000; ms += STEP_MS) {
+    void limiter.check({ policy: "api", key: "other" });
+    await timer.advanceMs(STEP_MS);
+  }
+}
+
+test.each(KINDS)(
+  "until the nodes are counted, only $kind of busy keys are paid to a slow store",
+  async ({ asList }) => {
+    const limit = 40;
+    const limits = [fixedWindow({ limit, window: "1m" })];
+    const nodes = createHybridNodes(limits, { timeout: SHORT_TIMEOUT_MS }, { asList });
     // The node never learns how many nodes there are.
-    store.announce = () => new Promise(() => {});
-    store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
-    // Late answers open the circuit.
-    for (let ms = 0; ms < 1_000; ms += STEP_MS) {
-      void limiter.check({ policy: "api", key: "other" });
-      await timer.advanceMs(STEP_MS);
-    }
+    nodes.store.announce = () => new Promise(() => {});
 
-    const quiet = await nodes.check("quiet");
-    await nodes.allowed(30, "busy");
-    store.delay = undefined;
-    await timer.advanceMs(1_000);
+    await fromAfar(nodes, async () => {
+      await openCircuitByLateAnswers(nodes);
+      assert.equal((await nodes.check("quiet")).source, "fail-open");
+      await sendChecks(nodes, { key: "busy", times: 30 });
+    });
+    await nodes.timer.advanceMs(1_000);
 
-    assert.equal(quiet.source, "fail-open");
-    assert.equal(await nodes.left("quiet"), 40);
-    assert.equal(await nodes.left("busy"), 40 - 30);
+    assert.equal(await nodes.left("quiet"), limit);
+    assert.equal(await nodes.left("busy"), limit - 30);
 
     await nodes.close();
-    assert.equal(await nodes.left("quiet"), 40 - 1, "the debt is paid at the end");
-  });
-}
+    assert.equal(await nodes.left("quiet"), limit - 1, "the debt is paid at the end");
+  },
+);

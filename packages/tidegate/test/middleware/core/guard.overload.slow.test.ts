@@ -14,16 +14,12 @@ import { createSetup } from "../contract-setup.ts";
 const MAX_QUEUE_MS = 500;
 const STORE_CALLS_PER_MS = 1;
 const REQUESTS = 300;
+const CLIENTS = 100;
 /** The status for a client that has disconnected. */
 const CLIENT_GONE = 499;
 
 const key = ({ url }: Request) => url;
 const respond = () => new Response();
-
-const COORDINATIONS = {
-  central: {},
-  hybrid: { coordination: "hybrid" },
-} as const;
 
 /** Each of these options takes its own path to the store. */
 const GUARDS = {
@@ -34,17 +30,19 @@ const GUARDS = {
   refunds: { policy: "api", refundWhen: () => false },
 };
 
-for (const [coordination, options] of Object.entries(COORDINATIONS)) {
+for (const coordination of ["central", "hybrid"] as const) {
   for (const [name, guard] of Object.entries(GUARDS)) {
     test(`requests queue for half a second, and a batch for longer: ${name}, ${coordination}`, async () => {
-      const { limiter, check, events, advanceMs, stopPacing } = createPacedLimiter(options);
+      const { limiter, check, events, advanceMs, stopPacing } = createPacedLimiter({
+        coordination,
+      });
       const handle = withRateLimit(respond, { limiter, key, ...guard });
 
       // The batch fills the queue before the requests arrive.
       const batch = range(2_000).map((index) => check(`${index}`, "all"));
       let answered = 0;
       for (const index of range(REQUESTS))
-        void handle(new Request(`http://shop/${index % 100}`)).then(() => answered++);
+        void handle(new Request(`http://shop/${index % CLIENTS}`)).then(() => answered++);
       await advanceMs(MAX_QUEUE_MS + 10, STORE_CALLS_PER_MS);
 
       assert.equal(answered, REQUESTS);
@@ -56,19 +54,23 @@ for (const [coordination, options] of Object.entries(COORDINATIONS)) {
   }
 }
 
-test("a drop-in store queues a hit for half a second, but not its refund", async () => {
+function createFastSharedStore() {
   const { store, stopPacing } = createPacedStore();
-
   stopPacing();
-  const counter = new Counter("host", { store: wrapStore(store) });
+  return wrapStore(store);
+}
+
+test("a drop-in store queues a hit for half a second, but not its refund", async () => {
+  const counter = new Counter("host", { store: createFastSharedStore() });
   const add = vi.spyOn(CallQueue.prototype, "add");
 
   await counter.call("check", ["ada"], { windowMs: 1_000 });
   await counter.call("refund", ["ada"], { windowMs: 1_000 });
 
-  // The last argument of `add` is the longest time in the queue.
-  const maxQueueMs = add.mock.calls.map((call) => call[4]);
-  assert.deepEqual(maxQueueMs, [MAX_QUEUE_MS, undefined]);
+  const longestWaits = add.mock.calls.map(
+    ([_timeout, _kind, _request, _weight, maxQueueMs]) => maxQueueMs,
+  );
+  assert.deepEqual(longestWaits, [MAX_QUEUE_MS, undefined]);
   await counter.close();
 });
 

@@ -3,21 +3,21 @@
 //
 // `advanceMs(ms, rate)` lets the store answer `rate` calls in each millisecond, by default 20. `calls` has a function
 // for each call in flight, which answers it. `tally` counts decisions as "SOURCE ALLOWED".
-//
-// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow } from "tidegate";
-import { eventually } from "tidegate-test-support/eventually";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { unavailable } from "../../../../src/errors.ts";
-import { heapUsed, settledHeapUsed, withHeapLimit } from "../../../support/heap-used.ts";
 import { CALLS, createPacedLimiter, range, tally } from "../paced-limiter.ts";
 
 /** The rate of a store that answers nothing. */
 const STALLED = 0;
+const TIMEOUT_MS = 50;
+const IN_FLIGHT = 500;
+/** The store needs 25 ms for the calls in flight, and a moment more for the first one that waits. */
+const NEXT_TURN_MS = IN_FLIGHT / 20 + 3;
 
 /** Sends one check for each of `count` different keys, all in one tick. */
 function checkKeys(check: (key: string) => Promise<Decision>, count: number) {
@@ -62,7 +62,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 
     await advanceMs(1, STALLED);
     const request = check("ann");
-    await advanceMs(50, STALLED);
+    await advanceMs(TIMEOUT_MS, STALLED);
     assert.equal((await request).source, "fail-open");
 
     await advanceMs(250, STALLED);
@@ -82,7 +82,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   });
 }
 
-test("a longer timeout does not take the wait away from a page of 1,000 checks", async () => {
+test("1,000 checks wait through a stall as a batch, also with a longer timeout", async () => {
   const { check, advanceMs } = createPacedLimiter({ timeout: 100 });
   const answers = checkKeys(check, 1_000);
 
@@ -92,7 +92,7 @@ test("a longer timeout does not take the wait away from a page of 1,000 checks",
   assert.deepEqual(await tally(answers), { "store true": 1_000 });
 });
 
-test("if the store rejects calls, a batch risks them singly, and then waits for the circuit", async () => {
+test("if the store rejects calls, a batch sends one at a time, and waits once the circuit is open", async () => {
   const { check, advanceMs, store, events } = createPacedLimiter();
   const working = { check: store.check, ping: store.ping };
   const refuse = () => Promise.reject(unavailable("connection refused", "refused"));
@@ -106,7 +106,11 @@ test("if the store rejects calls, a batch risks them singly, and then waits for 
   await advanceMs(700);
 
   // The first window of 500 fails, and then 4 single calls: five failed attempts open the circuit.
-  assert.deepEqual(await tally(answers), { "fail-open true": 504, "store true": 1_496 });
+  const failed = IN_FLIGHT + 4;
+  assert.deepEqual(await tally(answers), {
+    "fail-open true": failed,
+    "store true": 2_000 - failed,
+  });
 });
 
 test("a moment of silence lets no more than the limit of a key's backlog through", async () => {
@@ -114,7 +118,7 @@ test("a moment of silence lets no more than the limit of a key's backlog through
   const answers = range(2_000).map(() => check("flooder"));
 
   await advanceMs(10);
-  await advanceMs(52, STALLED);
+  await advanceMs(TIMEOUT_MS + 2, STALLED);
   await advanceMs(100);
 
   assert.equal((await Promise.all(answers)).filter(({ allowed }) => allowed).length, FLOOD_LIMIT);
@@ -131,7 +135,7 @@ test("a request goes before a batch and before a flood", async () => {
   check("ann").then((answer) => (decision = answer));
   await advanceMs(1);
   for (const _ of range(2_000)) check("flooder");
-  await advanceMs(28);
+  await advanceMs(NEXT_TURN_MS);
 
   assert.equal(decision?.source, "store");
 });
@@ -147,7 +151,7 @@ for (const method of ["extend", "settle"] as const) {
     limiter[method](await permit).then(() => (isAnswered = true));
     await advanceMs(1);
     for (const index of range(1_000)) check(`later ${index}`);
-    await advanceMs(28);
+    await advanceMs(NEXT_TURN_MS);
 
     assert.ok(isAnswered);
   });
@@ -159,17 +163,20 @@ test("calls that get no turn in five seconds are denied, and never sent", async 
   const { check, advanceMs, timer, calls, events } = createPacedLimiter();
   const answers = checkKeys(check, 6_000);
 
-  // The store answers 22 calls every 20 ms, for 5 s. That is too slow for 6,000.
+  const roundMs = 20;
+  const answersPerRound = 22;
   let sent = 0;
-  for (const _ of range(250)) {
-    sent += Math.min(calls.length, 22);
-    await advanceMs(1, 22);
-    await timer.advanceMs(19);
+  for (const _ of range(5_000 / roundMs)) {
+    sent += Math.min(calls.length, answersPerRound);
+    await advanceMs(1, answersPerRound);
+    await timer.advanceMs(roundMs - 1);
   }
 
   assert.deepEqual(await tally(answers), { "store true": sent, "overload false": 6_000 - sent });
-  // Sending stops after four seconds, in which 200 rounds have answered 22 calls each.
-  assert.ok(sent > 4_400, `${sent}`);
+  assert.ok(
+    sent > (4_000 / roundMs) * answersPerRound,
+    `only ${sent} were sent in the first four seconds`,
+  );
   assert.equal(calls.length, 0);
   assert.equal(timer.size, 0);
   assert.equal(events.opened, 0);
@@ -197,7 +204,7 @@ test("a lost call keeps its timeout, although a busy store answers later ones", 
 
   await advanceMs(1);
   checkKeys(check, 2_000);
-  await advanceMs(50);
+  await advanceMs(TIMEOUT_MS);
 
   assert.equal(decision?.source, "fail-open");
 });
@@ -215,8 +222,6 @@ test("a call that has queued is not lost if the store answers out of order", asy
 
   assert.deepEqual(await tally(answers), { "store true": 2_000 });
 });
-
-// Closing, Clusters and memory
 
 test("close() lets a batch finish", async () => {
   const { check, limiter, advanceMs, calls } = createPacedLimiter();
@@ -246,31 +251,3 @@ test("in a Cluster, denied lists return their units before further checks are se
   await advanceMs(1);
   assert.equal((await common).remaining, 1_000_000 - FLOOD_LIMIT);
 });
-
-const HEAP_BYTES = 40e6;
-
-for (const name of ["checks", "lists with a new key each", "reservations"]) {
-  test(`trap 38: waiting ${name} take a quarter of the heap at most`, {
-    tags: "long",
-  }, async () => {
-    const { limiter, events, seen: keysInStore, stopPacing } = createPacedLimiter();
-    const call = (key: string) => CALLS[name]!(limiter, { policy: "api", key });
-    for (const index of range(100)) call(`in flight ${index}`);
-    const before = await settledHeapUsed();
-
-    withHeapLimit(HEAP_BYTES, () => {
-      for (const index of range(20_000)) call(`user:${index}`);
-    });
-    assert.ok(events.shed > 0);
-
-    // The test's store remembers every key, which is not the limiter's memory.
-    keysInStore.clear();
-    // The test runner tracks every promise, and frees settled ones a little later.
-    await eventually(
-      () => assert.ok(heapUsed() - before < HEAP_BYTES / 4, `${heapUsed() - before} bytes`),
-      5_000,
-    );
-    stopPacing();
-    await limiter.close();
-  });
-}

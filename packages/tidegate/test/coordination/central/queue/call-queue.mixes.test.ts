@@ -14,6 +14,7 @@ import { test } from "vitest";
 import { CALLS, createPacedLimiter, range, tally } from "../paced-limiter.ts";
 
 const RUN_MS = 400;
+const ANSWERS_PER_MS = 20;
 const TIMEOUT_MS = 50;
 /** The deadline of the application in these runs. It is short, so that they reach it. */
 const MAX_QUEUE_MS = 1_500;
@@ -22,7 +23,7 @@ const PROBE_MS = TIMEOUT_MS + 200;
 
 interface Mix {
   readonly isService: boolean;
-  /** When 2,000 recipients are checked, each also under the site's key. */
+  /** When 2,000 recipients are checked, each in a list with one common key. */
   readonly batchAtMs: number | undefined;
   /** Calls of one flooding key in each millisecond. */
   readonly oneKeyPerMs: number;
@@ -47,8 +48,7 @@ async function sendMix({
     {},
     { maxQueueMs: isService ? 0 : MAX_QUEUE_MS },
   );
-  /** Checks a key together with the site's key, which all these calls have in common. */
-  const withSite = (key: string) =>
+  const withCommonKey = (key: string) =>
     CALLS["lists with a common key"]!(limiter, { policy: "api", key });
 
   const answers: Answer[] = [];
@@ -63,7 +63,7 @@ async function sendMix({
   const sendTraffic = () => {
     for (const _ of range(oneKeyPerMs)) ask("one key", check("flooder"));
     for (const at of range(newKeysPerMs)) ask("new keys", check(`new ${ms} ${at}`));
-    if (ms % 5 === 0) ask("user", withSite(`user ${ms}`));
+    if (ms % 5 === 0) ask("user", withCommonKey(`user ${ms}`));
     if (ms % 20 === 0) {
       for (const _ of range(8)) ask("customer", check("customer"));
     }
@@ -72,45 +72,54 @@ async function sendMix({
 
   for (; ms < RUN_MS || awaitsAnswers(); ms += 1) {
     if (ms === batchAtMs) {
-      for (const at of range(2_000)) ask("batch", withSite(`recipient ${at}`));
+      for (const at of range(2_000)) ask("batch", withCommonKey(`recipient ${at}`));
     } else if (ms < RUN_MS) {
       sendTraffic();
     }
     const isStalled = stall !== undefined && ms >= stall.atMs && ms < stall.atMs + stall.forMs;
-    const storeCapacity = isStalled ? 0 : undefined;
-    await advanceMs(1, storeCapacity);
+    await advanceMs(1, isStalled ? 0 : ANSWERS_PER_MS);
   }
 
   assert.equal(answers.length, asked, "every call is answered");
   return answers;
 }
 
-function assertKept(answer: Answer, isKept: boolean, promise: string): void {
-  if (!isKept) assert.fail(`${promise}: ${JSON.stringify(answer)}`);
+function assertRule(answer: Answer, holds: boolean, rule: string): void {
+  if (!holds) assert.fail(`${rule}: ${JSON.stringify(answer)}`);
 }
 
-/** Asserts what the queue promises to the caller of one answer. */
+/** Whether a call overlaps the stall, or the time after it in which the circuit may still be open. */
+function meetsStall({ stall }: Mix, { startMs, endMs }: Answer): boolean {
+  if (stall === undefined) return false;
+  return endMs >= stall.atMs && startMs < stall.atMs + stall.forMs + PROBE_MS;
+}
+
+function msWaitedDuringStall({ stall }: Mix, { startMs, endMs }: Answer): number {
+  if (stall === undefined) return 0;
+  return Math.min(endMs, stall.atMs + stall.forMs) - Math.max(startMs, stall.atMs);
+}
+
+/** Asserts what the queue guarantees to the caller of one answer. */
 function assertAnswer(mix: Mix, answer: Answer): void {
-  const { isService, stall } = mix;
   const { caller, allowed, source, startMs, endMs } = answer;
   const waitedMs = endMs - startMs;
-  assertKept(answer, waitedMs <= (isService ? TIMEOUT_MS : MAX_QUEUE_MS), "the deadline holds");
+  assertRule(answer, waitedMs <= (mix.isService ? TIMEOUT_MS : MAX_QUEUE_MS), "the deadline holds");
 
-  const stallEndMs = stall ? stall.atMs + stall.forMs : 0;
-  const meetsStall = stall !== undefined && endMs >= stall.atMs && startMs < stallEndMs + PROBE_MS;
   // An open circuit answers at once, without the queue.
-  const meetsOpenCircuit = meetsStall && waitedMs === 0;
-
-  if (caller === "batch" && !isService && !meetsOpenCircuit) {
-    assertKept(answer, allowed && source !== "fail-open", "a batch outlasts a stall");
-  } else if (meetsStall) {
-    const silentMs = Math.min(endMs, stallEndMs) - Math.max(startMs, stall.atMs);
-    assertKept(answer, silentMs <= 2 * TIMEOUT_MS, "a request does not wait for a silent store");
-  } else {
-    assertKept(answer, source !== "fail-open", "overload lifts no limit");
-    if (mustBeServed(mix, answer))
-      assertKept(answer, allowed, "a caller within its limit is served");
+  const meetsOpenCircuit = meetsStall(mix, answer) && waitedMs === 0;
+  const isQueuedBatch = caller === "batch" && !mix.isService && !meetsOpenCircuit;
+  if (isQueuedBatch) {
+    assertRule(answer, allowed && source !== "fail-open", "a batch outlasts a stall");
+    return;
   }
+  if (meetsStall(mix, answer)) {
+    const gaveUpInTime = msWaitedDuringStall(mix, answer) <= 2 * TIMEOUT_MS;
+    assertRule(answer, gaveUpInTime, "a request does not wait for a silent store");
+    return;
+  }
+
+  assertRule(answer, source !== "fail-open", "overload lifts no limit");
+  if (mustBeServed(mix, answer)) assertRule(answer, allowed, "a caller within its limit is served");
 }
 
 /** The customer is always served. A new user is not if it arrives amid new keys, because it looks like one of them. */
@@ -121,7 +130,7 @@ function mustBeServed(mix: Mix, { caller, startMs, endMs }: Answer): boolean {
   return caller === "customer" || (caller === "user" && !isInFlood);
 }
 
-async function assertPromises(mix: Mix): Promise<void> {
+async function assertGuarantees(mix: Mix): Promise<void> {
   const answers = await sendMix(mix);
   for (const answer of answers) assertAnswer(mix, answer);
 
@@ -131,7 +140,7 @@ async function assertPromises(mix: Mix): Promise<void> {
   assert.ok(allowedOfFlood.length <= FLOOD_LIMIT);
 }
 
-test("any mix of a batch, floods, a busy customer and a stall keeps the promises", {
+test("any mix of a batch, floods, a busy customer and a stall keeps the guarantees", {
   tags: "long",
 }, () => {
   const maybe = <Value>(value: fc.Arbitrary<Value>) =>
@@ -143,13 +152,13 @@ test("any mix of a batch, floods, a busy customer and a stall keeps the promises
     newKeysPerMs: fc.constantFrom(0, 0, 10, 24),
     stall: maybe(fc.record({ atMs: fc.nat(300), forMs: fc.constantFrom(20, 80, 150) })),
   });
-  return fc.assert(fc.property(mixes, assertPromises), {
+  return fc.assert(fc.property(mixes, assertGuarantees), {
     numRuns: sized(30, 4),
     endOnFailure: true,
   });
 });
 
-test("users who share the site's key with a batch do not wait for it", async () => {
+test("users who share a key with a batch do not wait for it", async () => {
   const answers = await sendMix({
     isService: false,
     batchAtMs: 1,

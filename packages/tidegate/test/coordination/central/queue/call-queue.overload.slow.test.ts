@@ -13,7 +13,6 @@ import { test } from "vitest";
 import { OVERLOADED } from "../../../../src/errors.ts";
 import { createWarningTelemetry } from "../../../../src/runtime/warnings.ts";
 import { settled } from "../../../support/manual-timer.ts";
-import { ANSWERS } from "../guarded-limiter.ts";
 import { CALLS, createPacedLimiter, limits, range, tally } from "../paced-limiter.ts";
 
 /** The calls that a limiter sends to the store at once. Further ones wait, up to `MAX_WAITING`. */
@@ -28,28 +27,39 @@ const checkWithCommonKey = CALLS["lists with a common key"]!;
 const createPaced = (options: Partial<PolicyOptions> = {}, paced = createPacedStore()) =>
   createPacedLimiter(options, { paced, maxQueueMs: 0 });
 
-for (const coordination of ["central", "hybrid"] as const) {
-  for (const onStoreFailure of ANSWERS) {
-    for (const [name, call] of Object.entries(CALLS)) {
-      const isLong = onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks");
-      test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
-        tags: isLong ? "long" : [],
-      }, async () => {
-        const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
-        const ask = async (keys: readonly string[]) => {
-          const decisions = await Promise.all(
-            keys.map((key) => call(limiter, { policy: "api", key })),
-          );
-          return decisions.map(({ allowed }) => allowed);
-        };
+const KINDS_OF_CALL = Object.keys(CALLS);
+/** Each set-up is tried with every kind of call. The kinds in `short` also run without the tag "long". */
+const FLOOD_SETUPS = [
+  { coordination: "central", onStoreFailure: "allow", short: KINDS_OF_CALL },
+  { coordination: "central", onStoreFailure: "deny", short: [] },
+  { coordination: "central", onStoreFailure: "share", short: [] },
+  { coordination: "hybrid", onStoreFailure: "allow", short: ["checks"] },
+  { coordination: "hybrid", onStoreFailure: "deny", short: [] },
+  { coordination: "hybrid", onStoreFailure: "share", short: [] },
+] as const;
 
-        await assertFloodIsLimited(paced, ask);
-        assert.ok(events.shed > 0);
-        assert.equal(events.opened, 0);
-      });
-    }
+for (const { coordination, onStoreFailure, short } of FLOOD_SETUPS) {
+  for (const [name, call] of Object.entries(CALLS)) {
+    const tags = new Set<string>(short).has(name) ? [] : "long";
+    test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
+      tags,
+    }, async () => {
+      const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
+      const ask = async (keys: readonly string[]) => {
+        const decisions = await Promise.all(
+          keys.map((key) => call(limiter, { policy: "api", key })),
+        );
+        return decisions.map(({ allowed }) => allowed);
+      };
+
+      await assertFloodIsLimited(paced, ask);
+      assert.ok(events.shed > 0);
+      assert.equal(events.opened, 0);
+    });
   }
+}
 
+for (const coordination of ["central", "hybrid"] as const) {
   test(`a lasting flood of new keys is denied in part, and is no outage (${coordination})`, {
     tags: "long",
   }, async () => {
@@ -63,7 +73,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 
     const { "overload false": shed, ...others } = await tally(answers);
     assert.deepEqual(Object.keys(others), ["store true"]);
-    // The store can answer half of the 12,000, and wastes little of that on calls that are over.
+    // The store can answer half of the 12,000, and wastes little of that on calls that have timed out.
     assert.ok(shed! > 4_000 && shed! < 6_600, `${shed} were shed`);
     assert.equal(events.opened, 0);
   });
@@ -220,7 +230,7 @@ test("a cost that is reported afterwards is charged although its key is flooded"
   assert.equal((await charged).remaining, FLOOD_LIMIT - 700);
 });
 
-test("a change that is shed rejects, and names the overload", async () => {
+test("a refund that is shed rejects, and names the overload", async () => {
   const { limiter, advanceMs } = createPaced();
   const refunds = Promise.all(range(2_000).map(() => limiter.refund({ policy: "api", key: "a" })));
   const rejected = assert.rejects(refunds, { code: "STORE_UNAVAILABLE", message: /^overloaded/ });

@@ -11,7 +11,8 @@ import type { Cluster, ClusterOptions } from "../cluster.ts";
 import { createCluster, remaining, stop } from "../quota-cluster.ts";
 
 const request = { policy: "api", key: "k" };
-const bucket = (capacity: number, refill: string) => ({
+const CALLS_PER_SECOND = 50;
+const bucketPolicy = (capacity: number, refill: string) => ({
   limits: [tokenBucket({ capacity, refill })],
 });
 const createFiveNodes = (policies: ClusterOptions["policies"]) =>
@@ -19,12 +20,16 @@ const createFiveNodes = (policies: ClusterOptions["policies"]) =>
 
 type Call = (limiter: Limiter) => Promise<{ allowed: boolean }>;
 
-/** Makes 50 calls a second, on each node in turn. Returns how many were allowed. */
-async function countAllowed(cluster: Cluster, times: number, call: Call): Promise<number> {
+/** Makes calls at a steady rate, on each node in turn. Returns how many were allowed. */
+async function countAllowed(
+  cluster: Cluster,
+  { seconds }: { seconds: number },
+  call: Call,
+): Promise<number> {
   let allowed = 0;
-  for (let time = 0; time < times; time += 1) {
+  for (let time = 0; time < seconds * CALLS_PER_SECOND; time += 1) {
     if ((await call(cluster.nodes[time % 5]!.limiter)).allowed) allowed += 1;
-    await cluster.pass(20);
+    await cluster.pass(1_000 / CALLS_PER_SECOND);
   }
   return allowed;
 }
@@ -33,12 +38,15 @@ async function countAllowed(cluster: Cluster, times: number, call: Call): Promis
 async function expectRecovery(cluster: Cluster, call: Call): Promise<void> {
   // Five nodes allow 30 units each, of a bucket of 100.
   for (const node of cluster.nodes.keys()) await cluster.ask(node, "api", "k", 30);
-  await countAllowed(cluster, 150, call);
-  assert.equal(await countAllowed(cluster, 50, call), 50);
+  await countAllowed(cluster, { seconds: 3 }, call);
+  assert.equal(await countAllowed(cluster, { seconds: 1 }, call), CALLS_PER_SECOND);
 }
 
 test("a bot that its own limit stops does not thin out the other users of a shared limit", async () => {
-  const cluster = await createFiveNodes({ api: bucket(100, "100/s"), user: bucket(10, "10/s") });
+  const cluster = await createFiveNodes({
+    api: bucketPolicy(100, "100/s"),
+    user: bucketPolicy(10, "10/s"),
+  });
 
   await expectRecovery(cluster, async (limiter) => {
     for (let time = 0; time < 10; time += 1)
@@ -48,7 +56,7 @@ test("a bot that its own limit stops does not thin out the other users of a shar
 });
 
 test("refunded units do not keep a key over its limit", async () => {
-  const cluster = await createFiveNodes({ api: bucket(100, "100/s") });
+  const cluster = await createFiveNodes({ api: bucketPolicy(100, "100/s") });
 
   // Without the refunds, 50 calls a second would take ten times the refill.
   await expectRecovery(cluster, async (limiter) => {
@@ -60,12 +68,12 @@ test("refunded units do not keep a key over its limit", async () => {
 
 for (const cost of [800, 1_000_000]) {
   test(`a denied cost of ${cost} does not thin out the requests that fit`, async () => {
-    const cluster = await createFiveNodes({ api: bucket(1_000, "50/s") });
+    const cluster = await createFiveNodes({ api: bucketPolicy(1_000, "50/s") });
     await cluster.ask(0, "api", "k", 1, 800);
     await cluster.pass(500);
 
     // About 200 units are left: too few for the list, but enough for all 100 plain checks.
-    const allowed = await countAllowed(cluster, 100, async (limiter) => {
+    const allowed = await countAllowed(cluster, { seconds: 2 }, async (limiter) => {
       await limiter.check([
         { ...request, cost },
         { ...request, key: "other" },
@@ -73,46 +81,48 @@ for (const cost of [800, 1_000_000]) {
       return limiter.check(request);
     });
 
-    assert.equal(allowed, 100);
+    assert.equal(allowed, 2 * CALLS_PER_SECOND);
   });
 }
 
 test('"share" divides a quota that stands beside a smaller limit', async () => {
-  const limits = [...bucket(50, "50/s").limits, fixedWindow({ limit: 200, window: "1d" })];
+  const limits = [
+    tokenBucket({ capacity: 50, refill: "50/s" }),
+    fixedWindow({ limit: 200, window: "1d" }),
+  ];
   const cluster = await createFiveNodes({ api: { limits, partition: "share" } });
   cluster.weather.sides = [["node-0", "node-1"]];
   await cluster.pass(2_000);
 
-  const allowed = await countAllowed(cluster, 500, (limiter) => limiter.check(request));
+  const allowed = await countAllowed(cluster, { seconds: 10 }, (limiter) => limiter.check(request));
   // Both sides together get the daily quota of 200 about once.
   assert.ok(allowed >= 195 && allowed <= 210, `${allowed}`);
 });
 
 test("peers that still have a larger bucket cause a debt of one capacity, not of one each", async () => {
-  const cluster = await createFiveNodes({ api: bucket(10_000, "1000/s") });
+  const cluster = await createFiveNodes({ api: bucketPolicy(10_000, "1000/s") });
   const lowered = cluster.nodes[0]!.limiter;
-  lowered.setPolicy("api", bucket(10, "10/m"));
+  lowered.setPolicy("api", bucketPolicy(10, "10/m"));
 
-  await countAllowed(cluster, 100, (limiter) => limiter.check({ ...request, cost: 5 }));
+  await countAllowed(cluster, { seconds: 2 }, (limiter) => limiter.check({ ...request, cost: 5 }));
   const { retryAfterMs } = await lowered.peek(request);
 
   // A debt of 10 units and the one of the request take 66 s to refill.
   assert.ok(retryAfterMs! <= 66_000, `${retryAfterMs}`);
 });
 
-test("all units count of a node that restarted with a larger bucket during a partition", async () => {
-  const cluster = await createCluster({ policies: { api: bucket(1_000, "1/d") } });
+test("after a partition, peers count all units of a node that has restarted with a larger bucket", async () => {
+  const cluster = await createCluster({ policies: { api: bucketPolicy(1_000, "1/d") } });
   cluster.weather.sides = [["node-1"]];
   const { limiter } = cluster.start(1, await stop(cluster, 1));
-  limiter.setPolicy("api", bucket(2_000, "1/d"));
+  limiter.setPolicy("api", bucketPolicy(2_000, "1/d"));
   await cluster.pass(15_000);
 
-  // A node also reports its level, the percentage in use. Here that is 1 %, which is only 10 units of the peers'
-  // buckets. They must count all 12.
+  // The node also reports that 1 % of its bucket is in use. The peers must not take that for 10 units of theirs.
   await cluster.ask(1, "api", "k", 12);
   await cluster.pass(5_000);
 
   cluster.weather.sides = [];
   await cluster.pass(10_000);
-  assert.deepEqual(await remaining(cluster), [988, 1_988, 988]);
+  assert.deepEqual(await remaining(cluster), [1_000 - 12, 2_000 - 12, 1_000 - 12]);
 });

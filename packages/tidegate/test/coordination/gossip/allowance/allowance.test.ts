@@ -10,7 +10,7 @@ import { createSeededRandom } from "../../../../../simulator/src/world/seeded-ra
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import type { PolicyOptions } from "../../../../src/policy/policy-options.ts";
 import { Cluster } from "../cluster.ts";
-import { ask } from "../load.ts";
+import { ask as runLoad } from "../load.ts";
 
 const bucket = tokenBucket({ capacity: 100, refill: "100/m" });
 const day = fixedWindow({ limit: 1_000_000, window: "1d" });
@@ -52,6 +52,20 @@ async function countMessages(cluster: Cluster, work: () => Promise<unknown>): Pr
   return messages;
 }
 
+/** Bursts that must get all units that fit the limit. */
+const SERVED_BURSTS: readonly { key: string; burst: Burst; units: number }[] = [
+  { key: "at once", burst: { perTurn: 120 }, units: 100 },
+  { key: "large", burst: { turns: 4, cost: 30 }, units: 3 * 30 },
+  { key: "large, in turns", burst: { turns: 3, nodes: 3, cost: 30, gapMs: 20 }, units: 3 * 30 },
+  { key: "two connections", burst: { turns: 40, nodes: 2 }, units: 40 },
+  { key: "two pages", burst: { turns: 2, nodes: 2, perTurn: 40, gapMs: 200 }, units: 2 * 40 },
+];
+
+const ONE_SECOND_OF_CALM: Burst = { turns: 20, nodes: 5, gapMs: 50 };
+const FLOOD: Burst = { turns: 1_000, nodes: 5, gapMs: 0.2 };
+/** The units that the nodes may allow of `FLOOD` beyond the limit, while their early reports travel. */
+const MAX_EXCESS = 35;
+
 for (const [name, limits] of Object.entries({
   "a bucket": [bucket],
   "a fixed window": [fixedWindow({ limit: 100, window: "1m" })],
@@ -62,17 +76,8 @@ for (const [name, limits] of Object.entries({
   test(`${name} serves bursts within the limit`, async () => {
     const cluster = await createCluster({ limits }, 10);
 
-    assert.equal(await send(cluster, "at once", { perTurn: 120 }), 100);
-    assert.equal(await send(cluster, "large", { turns: 4, cost: 30 }), 90);
-    assert.equal(
-      await send(cluster, "large, in turns", { turns: 3, nodes: 3, cost: 30, gapMs: 20 }),
-      90,
-    );
-    assert.equal(await send(cluster, "two connections", { turns: 40, nodes: 2 }), 40);
-    assert.equal(
-      await send(cluster, "two pages", { turns: 2, nodes: 2, perTurn: 40, gapMs: 200 }),
-      80,
-    );
+    for (const { key, burst, units } of SERVED_BURSTS)
+      assert.equal(await send(cluster, key, burst), units, key);
 
     // A caller that moves from node 1 to node 0 gets its burst there.
     await cluster.ask(1, "api", "moved");
@@ -91,9 +96,9 @@ for (const [name, limits] of Object.entries({
       assert.equal(await send(cluster, key, hops), 100);
     }
 
-    const slowUnits = await send(cluster, "k", { turns: 20, nodes: 5, gapMs: 50 });
-    const units = slowUnits + (await send(cluster, "k", { turns: 1_000, nodes: 5, gapMs: 0.2 }));
-    assert.ok(units >= 95 && units <= 135, `${units} of 100`);
+    const units =
+      (await send(cluster, "k", ONE_SECOND_OF_CALM)) + (await send(cluster, "k", FLOOD));
+    assert.ok(units >= 95 && units <= 100 + MAX_EXCESS, `${units} of 100`);
   });
 }
 
@@ -161,14 +166,17 @@ test("a caller at 95 % of a fast bucket is never denied, nor after a partition",
   const cluster = await createCluster({
     limits: [tokenBucket({ capacity: 100, refill: "2000/s" })],
   });
-  // 19 requests in 10 ms are 1,900 a second. Each phase has 200 × 19, and the middle one is the partition.
+  // 19 requests in 10 ms are 1,900 a second. The middle phase is the partition.
   for (const sides of [[], [["node-0", "node-1"]], []]) {
     cluster.weather.sides = sides;
-    assert.equal(await send(cluster, "k", { turns: 200, nodes: 5, perTurn: 19, gapMs: 10 }), 3_800);
+    assert.equal(
+      await send(cluster, "k", { turns: 200, nodes: 5, perTurn: 19, gapMs: 10 }),
+      200 * 19,
+    );
   }
 });
 
-test("peers that lack the policy take nothing from a burst", async () => {
+test("a burst gets the whole limit of a policy that only one node has", async () => {
   const cluster = await createCluster({ limits: [bucket] });
   cluster.nodes[0]!.limiter.setPolicy("new", { limits: [bucket] });
   assert.equal(await cluster.ask(0, "new", "k", 120), 100);
@@ -190,9 +198,9 @@ test("a key that lives on its refill triggers no updates", async () => {
       nodes,
       random: createSeededRandom(2),
     };
-    await ask(cluster, load, 2_000);
+    await runLoad(cluster, load, 2_000);
 
-    const messages = await countMessages(cluster, () => ask(cluster, load, 1_000));
+    const messages = await countMessages(cluster, () => runLoad(cluster, load, 1_000));
     assert.ok(messages <= ROUND_MESSAGES, `${messages} messages`);
   }
 });

@@ -1,6 +1,6 @@
 // Under a flood, all nodes would spend each refilled unit, run into debt together, and then all pause. So while a key
-// is over its limit, each node thins out its requests: it passes only the fraction supply ÷ demand. The key must then
-// get its rate evenly, and a denial must state a wait after which the retry passes.
+// is over its limit, each node thins out its requests: it passes only the fraction supply ÷ demand. At a quarter,
+// every fourth request has its turn. The key must get its rate evenly, and a retry after the stated wait must pass.
 //
 // Five nodes in virtual time share a bucket of 100 that refills at 100 a second. A flood sends 300 requests a second to
 // each node.
@@ -47,41 +47,43 @@ test("a thinned request is not thinned again after its wait, although the flood 
   for (let round = 0; round < 8; round += 1) {
     await flood(700);
     const { allowed, retryAfterMs } = await limiter.check(request);
-    // A request is thinned if it is denied although its key has units.
-    if (allowed || !(await hasUnits())) continue;
+    const isThinned = !allowed && (await hasUnits());
+    if (!isThinned) continue;
     assert.ok(retryAfterMs! > 0 && retryAfterMs! <= 1_000);
 
     await flood(retryAfterMs!, [1, 2, 3, 4]);
-    const hadUnits = await hasUnits();
-    assert.equal((await limiter.check(request)).allowed, hadUnits);
-    if (hadUnits) passedRetries += 1;
+    const mustPass = await hasUnits();
+    const retry = await limiter.check(request);
+    assert.equal(retry.allowed, mustPass, "only an empty bucket denies a retry");
+    if (retry.allowed) passedRetries += 1;
   }
 
   assert.ok(passedRetries >= 3, `${passedRetries} retries`);
 });
 
-/**
- * Returns the wait of the first request on a node whose bucket is empty. This node and a peer are each asked for 200
- * units a second, and 100 refill. So a quarter of the requests pass: 50 units a second on each.
- */
+/** Two nodes are each asked for this many units a second, and 100 refill. So a quarter pass: 50 a second on each. */
+const DEMAND_PER_NODE = 200;
+const PASSING_FRACTION = 1 / 4;
+const MS_BETWEEN_UNITS = 1_000 / (PASSING_FRACTION * DEMAND_PER_NODE);
+/** The refill is that of one round of 100 ms. */
+const EMPTY_BUCKET = { remaining: 0, refill: 10, windowsEndAt: Number.POSITIVE_INFINITY };
+
+/** Returns the wait of the first request on one of the two nodes. */
 function firstWaitMs(cost: number): number {
   const rig = createRig([tokenBucket({ capacity: 100, refill: "100/s" })]);
   const { key, policy } = rig;
-  key.demand.unitsPerSecond = 200;
-  rig.addPeerRegister(200);
+  key.demand.unitsPerSecond = DEMAND_PER_NODE;
+  rig.addPeerRegister(DEMAND_PER_NODE);
 
-  // A random start of 0 puts the request at the very beginning of a turn.
+  // With a random number of 0, the request is the first of the four.
   const context = { ...rig.context, random: { next: () => 0 } };
-  const available = { remaining: 0, refill: 10, windowsEndAt: Number.POSITIVE_INFINITY };
-  return thinOut(context, { key, policy, cost, now: rig.steady() }, available) / 1_000;
+  const waitUs = thinOut(context, { key, policy, cost, now: rig.steady() }, EMPTY_BUCKET);
+  return waitUs / 1_000;
 }
 
-// At 50 units a second, a turn takes 20 ms for each unit of the cost. The request itself advances it by a quarter.
-for (const { cost, expectedMs } of [
-  { cost: 1, expectedMs: 15 },
-  { cost: 10, expectedMs: 150 },
-]) {
-  test(`a thinned request with a cost of ${cost} waits for the other three quarters of its turn`, () => {
+for (const cost of [1, 10]) {
+  test(`the first of four requests waits until the fourth would pass: a cost of ${cost}`, () => {
+    const expectedMs = (1 - PASSING_FRACTION) * MS_BETWEEN_UNITS * cost;
     const waitMs = firstWaitMs(cost);
     // The demand of a peer is rounded for the wire.
     assert.ok(Math.abs(waitMs / expectedMs - 1) < 0.05, `${waitMs} ms`);
@@ -89,7 +91,7 @@ for (const { cost, expectedMs } of [
 }
 
 test("a thinned request waits no longer than its key counts as over its limit", () => {
-  // The turn would take 1.5 s, but a denial puts a key over its limit for only a second.
+  // The wait would be 1.5 s, but a denial puts a key over its limit for only a second.
   assert.equal(firstWaitMs(100), 1_000);
 });
 

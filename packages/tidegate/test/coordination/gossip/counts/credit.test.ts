@@ -7,22 +7,21 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
-import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
-import { CountingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
-import { Credit } from "../../../../src/coordination/gossip/counts/credit.ts";
 import {
   calendarWindow,
   fixedWindow,
   type PolicyOptions,
   tokenBucket,
 } from "../../../../src/index.ts";
-import { createPolicy } from "../../../../src/policy/policy.ts";
 import { Cluster } from "../cluster.ts";
-import { ask } from "../load.ts";
+import { ask as runLoad } from "../load.ts";
 
-const MINUTE = fixedWindow({ limit: 100, window: "1m" });
-const MONTH = calendarWindow({ limit: 100, per: "month" });
-const BUCKET = tokenBucket({ capacity: 100, refill: "100/s" });
+const LIMIT = 100;
+const CREDIT = 5;
+const MINUTE = fixedWindow({ limit: LIMIT, window: "1m" });
+const MONTH = calendarWindow({ limit: LIMIT, per: "month" });
+const REFILL_PER_SECOND = 100;
+const BUCKET = tokenBucket({ capacity: LIMIT, refill: `${REFILL_PER_SECOND}/s` });
 const API = { limits: [MINUTE], maxOvershoot: 0.25 };
 const REQUEST = { policy: "api", key: "k" };
 
@@ -40,44 +39,63 @@ async function reportedUnits(cluster: Cluster, policy = "api"): Promise<number> 
   return limits[0]!.limit - limits[0]!.remaining;
 }
 
+/** Sends requests for the key to one node. Returns the allowed units. */
+function spend(cluster: Cluster, { node = 0, times = 1, cost = 1 }): Promise<number> {
+  return cluster.ask(node, REQUEST.policy, REQUEST.key, times, cost);
+}
+
 for (const { name, options, credit } of [
-  { name: "a node's share of the overshoot", options: {}, credit: 5 },
+  { name: "a node's share of the overshoot", options: {}, credit: CREDIT },
   { name: "minCredit", options: { minCredit: 8 }, credit: 8 },
-  // Quotas and thresholds get no credit.
-  { name: "a calendar window", options: { limits: [MONTH] }, credit: 0 },
-  {
-    name: "a quota in another unit",
-    options: { limits: [MINUTE, { ...MONTH, unit: "tokens" }] },
-    credit: 0,
-  },
-  { name: "thresholds", options: { thresholds: { api: ["80%"] } }, credit: 0 },
-] as const) {
-  test(`${name}: ${credit} units stay unreported`, async () => {
+]) {
+  test(`${name} stays unreported, and only further units reach the peers`, async () => {
     const cluster = await createCluster(options);
 
-    await cluster.ask(0, "api", "k", credit);
+    await spend(cluster, { times: credit });
     assert.equal(cluster.nodes[0]!.status().recentKeys, 0);
 
-    await cluster.ask(0, "api", "k", 3);
+    await spend(cluster, { times: 3 });
     assert.equal(await reportedUnits(cluster), 3);
+  });
+
+  test(`with ${name} as credit, decisions are estimates, and usage() is rejected`, async () => {
+    const cluster = await createCluster(options);
+    await spend(cluster, { times: credit + 3 });
+    await cluster.pass(500);
 
     const { limiter } = cluster.nodes[1]!;
-    // With credit, no node has the exact count. So a decision is marked as estimated, and `usage()` refuses.
-    assert.equal((await limiter.peek(REQUEST)).estimated, credit > 0 ? true : undefined);
-    if (credit === 0) assert.equal((await limiter.usage(REQUEST)).limits[0]!.used, 3);
-    else await assert.rejects(limiter.usage(REQUEST), /"gossip".*leave maxOvershoot out/);
+    assert.equal((await limiter.peek(REQUEST)).estimated, true);
+    await assert.rejects(limiter.usage(REQUEST), /"gossip".*leave maxOvershoot out/);
+  });
+}
+
+for (const { name, options } of [
+  { name: "a calendar window", options: { limits: [MONTH] } },
+  { name: "a quota in another unit", options: { limits: [MINUTE, { ...MONTH, unit: "tokens" }] } },
+  { name: "thresholds", options: { thresholds: { api: ["80%"] } } },
+] as const) {
+  test(`a policy with ${name} gets no credit, so its counts are exact`, async () => {
+    const cluster = await createCluster(options);
+    assert.equal(cluster.nodes[0]!.status().recentKeys, 0);
+
+    await spend(cluster, { times: 3 });
+
+    assert.equal(await reportedUnits(cluster), 3);
+    const { limiter } = cluster.nodes[1]!;
+    assert.equal((await limiter.peek(REQUEST)).estimated, undefined);
+    assert.equal((await limiter.usage(REQUEST)).limits[0]!.used, 3);
   });
 }
 
 test("credit comes back at the node's share of the rate, and counts on its own node", async () => {
   const cluster = await createCluster();
+  const regainedCredit = 2;
 
-  await cluster.ask(0, "api", "k", 5);
-  // At 5 units a minute, 2 units of credit come back.
-  await cluster.pass(24_000);
+  await spend(cluster, { times: CREDIT });
+  await cluster.pass((60_000 * regainedCredit) / CREDIT);
 
-  assert.equal(await cluster.ask(0, "api", "k", 200), 95);
-  assert.equal(await reportedUnits(cluster), 95 - 2);
+  assert.equal(await spend(cluster, { times: 2 * LIMIT }), LIMIT - CREDIT);
+  assert.equal(await reportedUnits(cluster), LIMIT - CREDIT - regainedCredit);
 });
 
 test("a list has credit only for its policies with the option, and a reservation has none", async () => {
@@ -96,74 +114,60 @@ test("a list has credit only for its policies with the option, and a reservation
 
 test("a reset clears the units on credit of all nodes", async () => {
   const cluster = await createCluster();
-  await cluster.ask(1, "api", "k", 5);
+  await spend(cluster, { node: 1, times: CREDIT });
 
   await cluster.nodes[0]!.limiter.reset(REQUEST);
 
   assert.equal(await reportedUnits(cluster), 0);
 });
 
-test("units on credit do not keep late units from being paid from the overflow", async () => {
-  const cluster = await createCluster({ limits: [BUCKET], minCredit: 20 });
+test("a late report costs nothing once its units have refilled, even if the receiver has used its credit", async () => {
+  const credit = 20;
+  const lateUnits = 60;
+  const cluster = await createCluster({ limits: [BUCKET], minCredit: credit });
 
-  // The 60 units of node 0 arrive 600 ms late. The full bucket of node 1 has lost 60 units of refill meanwhile, its
-  // overflow, which pays for them. Its own 20 units on credit must not hide that it was full.
+  // All messages are lost for as long as these units take to refill.
   cluster.weather.blocks = () => true;
-  await cluster.ask(0, "api", "k", 1, 60);
-  await cluster.pass(600);
-  await cluster.ask(1, "api", "k", 20);
+  await spend(cluster, { node: 0, cost: lateUnits });
+  await cluster.pass((1_000 * lateUnits) / REFILL_PER_SECOND);
+  await spend(cluster, { node: 1, times: credit });
   cluster.weather.blocks = () => false;
 
   assert.equal(await reportedUnits(cluster), 0);
 });
 
-// `perSecond` is the rate at each of the five nodes. The bucket refills 1,000 units in the 10 s that are measured.
-for (const { name, isPartitioned, perSecond, maxOfLimit } of [
-  { name: "a flood gets no credit", isPartitioned: false, perSecond: 60, maxOfLimit: 1.05 },
+// `perSecond` is the rate at each of the five nodes.
+for (const { name, sides, perSecond, maxExcess } of [
+  { name: "a flood gets no credit", sides: [], perSecond: 60, maxExcess: 0.05 },
   {
     name: "a caller just above the limit gets the overshoot at most",
-    isPartitioned: false,
+    sides: [],
     perSecond: 27,
-    maxOfLimit: 1.25,
+    maxExcess: API.maxOvershoot,
   },
   {
     name: "the sides of a partition keep to their shares and their credit",
-    isPartitioned: true,
+    sides: [
+      ["node-0", "node-1"],
+      ["node-2", "node-3", "node-4"],
+    ],
     perSecond: 27,
-    maxOfLimit: 1.25,
+    maxExcess: API.maxOvershoot,
   },
 ]) {
   test(name, async () => {
     const cluster = await createCluster({ limits: [BUCKET], partition: "share" });
-    if (isPartitioned)
-      cluster.weather.sides = [cluster.members.slice(0, 2), cluster.members.slice(2)];
+    cluster.weather.sides = sides;
     const load = { policy: "api", keys: ["k"], perSecond, random: createSeededRandom(2) };
 
-    await ask(cluster, load, 8_000);
-    const { units } = await ask(cluster, load, 10_000);
+    // The first run empties the bucket.
+    await runLoad(cluster, load, 8_000);
+    const { units } = await runLoad(cluster, load, 10_000);
 
-    assert.ok(units >= 950 && units <= 1_000 * maxOfLimit, `${units} units`);
+    const refill = 10 * REFILL_PER_SECOND;
+    assert.ok(units >= 0.95 * refill && units <= (1 + maxExcess) * refill, `${units} units`);
   });
 }
-
-test("the table of credits counts in maxBytes from its first use, and takes a sixteenth at most", () => {
-  const KIB = 1_024;
-  const MIB = 1_024 * KIB;
-  for (const { maxBytes, tableBytes } of [
-    { maxBytes: 128 * MIB, tableBytes: 4 * MIB }, // Its full size.
-    { maxBytes: MIB, tableBytes: 64 * KIB },
-  ]) {
-    const store = new CountingStore({ maxBytes });
-    const cluster = { hasJoined: true, nodes: 5 };
-    const partialContext = { store, cluster, keys: new CountedKeys(), steady: () => 0 };
-    const credit = new Credit(partialContext as never, maxBytes);
-
-    assert.equal(store.keys.freeBytes, maxBytes);
-
-    assert.ok(credit.take(createPolicy("api", API), "k", 1));
-    assert.equal(store.keys.freeBytes, maxBytes - tableBytes);
-  }
-});
 
 test("a maxOvershoot of 0, and minCredit alone, are rejected with their remedies", async () => {
   const { limiter } = (await createCluster()).nodes[0]!;

@@ -17,7 +17,9 @@ import { nodeStateOf } from "../messages.ts";
 import { createRig } from "../rig.ts";
 
 /** The units of a window that holds all units of its register. */
-const ALL = Number.POSITIVE_INFINITY;
+const ALL_UNITS = Number.POSITIVE_INFINITY;
+/** Demand is an average over this time. */
+const AVERAGE_MS = 500;
 const bucket = tokenBucket({ capacity: 100, refill: "100/s" });
 const minute = fixedWindow({ limit: 100, window: "1m" });
 
@@ -68,32 +70,50 @@ test("a key is sent only if its sum has changed", () => {
   assert.equal(key.lastRegister!.units, 3);
 });
 
-test("demand is the mean of half a second, and decays without an update", () => {
-  const { ownState, key, allow, runRound } = createPublisher();
+/** Creates a publisher whose key has had 100 units a second for three seconds. */
+function createBusyPublisher() {
+  const rig = createPublisher();
   repeat(30, () => {
-    allow(10);
-    runRound();
+    rig.allow(10);
+    rig.runRound();
   });
+  /** Returns the units a second that a peer reads from the last report, when that has this age. */
+  const reportedDemand = ({ ageMs }: { ageMs: number }) =>
+    decodeDemand(rig.key.lastRegister!.demand, ageMs / AVERAGE_MS);
+  return { ...rig, reportedDemand };
+}
 
-  const demand = decodeDemand(key.lastRegister!.demand);
-  // 10 units in each round are 100 a second.
+test("the reported demand is about the recent rate", () => {
+  const { key, reportedDemand } = createBusyPublisher();
+
+  const demand = reportedDemand({ ageMs: 0 });
+
   assert.ok(Math.abs(demand - 100) < 15, `${demand} a second`);
   assert.ok(!key.demand.isIdle);
+});
 
+test("when requests stop, the demand decays on the peers without a report in each round", () => {
+  const { ownState, runRound, reportedDemand } = createBusyPublisher();
   const { version } = ownState;
-  repeat(5, runRound);
-  assert.ok(ownState.version - version <= 4);
-  // The second argument is the age of the report, in half seconds.
-  assert.ok(decodeDemand(key.lastRegister!.demand, 1) < 60, "demand decays without an update");
+  const rounds = 5;
 
-  repeat(8, runRound);
+  repeat(rounds, runRound);
+
+  assert.ok(ownState.version - version < rounds);
+  assert.ok(reportedDemand({ ageMs: 100 * rounds }) < 60, "it has fallen by over 40 %");
+});
+
+test("after 1.3 s without requests a key has no demand, and is no longer published", () => {
+  const { ownState, key, runRound, reportedDemand } = createBusyPublisher();
+
+  repeat(13, runRound);
   assert.equal(key.demand.unitsPerSecond, 0);
-  assert.equal(decodeDemand(key.lastRegister!.demand, 2.6), 0);
+  assert.equal(reportedDemand({ ageMs: 1_300 }), 0);
   assert.equal(key.demand.isIdle, true);
 
-  const last = ownState.version;
+  const { version } = ownState;
   repeat(50, runRound);
-  assert.equal(ownState.version, last, "an idle key is not published");
+  assert.equal(ownState.version, version);
 });
 
 test("a demand above the largest that can be sent counts as that, so that busy nodes share equally", () => {
@@ -143,7 +163,7 @@ test("windows roll: units belong to the current window or to the one before", ()
   allow(7);
   runRound();
   assert.deepEqual(key.lastRegister!.windows, [
-    { startedAt: steady() - 100_000, present: ALL, before: 0 },
+    { startedAt: steady() - 100_000, present: ALL_UNITS, before: 0 },
   ]);
 
   clock.advanceMs(59_900);
@@ -172,7 +192,8 @@ test("after a clock step back, units stay in the current window", () => {
   allow(1);
 
   assert.equal(key.windows[0]!.start, clock.now() - (clock.now() % 60_000_000));
-  assert.equal(key.units - key.windows[0]!.base, 8);
+  const unitsBeforeWindow = key.windows[0]!.base;
+  assert.equal(key.units - unitsBeforeWindow, 7 + 1);
 });
 
 // When a register ends
@@ -190,7 +211,7 @@ test("after a change of the number of limits, unsent units are sent", () => {
   assert.notEqual(key.lastRegister, oldRegister);
   assert.equal(key.lastRegister!.units, 2);
   assert.equal(key.lastRegister!.limitCount, 2);
-  assert.equal(key.lastRegister!.windows[0]!.present, ALL);
+  assert.equal(key.lastRegister!.windows[0]!.present, ALL_UNITS);
   assert.equal(ownState.log.size, 2);
   assert.equal(oldRegister.demand, 0);
 });
@@ -235,7 +256,7 @@ test("a key that becomes active again continues the windows of its register", ()
   );
 });
 
-test("a sum that exceeds the maximum starts again", () => {
+test("a total that grows too large for messages is continued in a new register", () => {
   const { key, allow, runRound } = createPublisher();
   allow(5);
   // A register is replaced at half of the largest total that a message can have.

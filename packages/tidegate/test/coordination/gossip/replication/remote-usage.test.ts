@@ -6,20 +6,29 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
+import type { Register } from "../../../../src/coordination/gossip/counts/counted-key.ts";
 import { RemoteUsage } from "../../../../src/coordination/gossip/replication/remote-usage.ts";
 import type { PreviousCount } from "../../../../src/coordination/gossip/replication/write-merger.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import type { RegisterFields } from "../messages.ts";
 import { createRig } from "../rig.ts";
 
+const ANY_DEMAND = 1;
 const minute = fixedWindow({ limit: 100, window: "1m" });
 const sliding = slidingWindow({ limit: 100, window: "1m" });
 const bucket = tokenBucket({ capacity: 100, refill: "100/m" });
 
+/** The id and the version of a register's first write. */
+const FIRST_WRITE = { id: 2, version: 2 };
+
 /** Returns the previous count of a register, from which its increase is calculated. */
-const grownFrom = (units: number, fields: Partial<PreviousCount> = {}): PreviousCount => {
-  return { id: 2, version: 2, units, isInitial: false, ...fields };
-};
+const grownFrom = (units: number): PreviousCount => ({ ...FIRST_WRITE, units, isInitial: false });
+
+/** The previous count of a new register, on a node that is about to copy the state of its key from a peer. */
+const BEFORE_STATE_TRANSFER: PreviousCount = { ...FIRST_WRITE, units: 0, isInitial: true };
+
+/** Returns the levels of a register under one limit. */
+const percentInUse = (percent: number) => new Uint8Array([percent]);
 
 function createUsage(...args: Parameters<typeof createRig>) {
   const rig = createRig(...args);
@@ -27,17 +36,18 @@ function createUsage(...args: Parameters<typeof createRig>) {
   const charge: RemoteUsage["add"] = (register, previous) => {
     return usage.countMessage(() => usage.add(register, previous));
   };
-  const peerRegister = (fields: RegisterFields) => rig.addPeerRegister(1, fields);
-  return { ...rig, usage, charge, peerRegister };
-}
+  const peerRegister = (fields: RegisterFields) => rig.addPeerRegister(ANY_DEMAND, fields);
 
-/**
- * Returns the window of another node: its start this long ago, and its allowed units in this window and the one
- * before.
- */
-const windowOf = (steady: number, agoMs: number, present: number, before = 0) => {
-  return [{ startedAt: steady - 1_000 * agoMs, present, before }];
-};
+  /** Returns a peer's window, with the units that it has allowed in it and in the one before. */
+  const peerWindows = ({ startedAgoMs = 0, present = 0, before = 0 }) => [
+    { startedAt: rig.steady() - 1_000 * startedAgoMs, present, before },
+  ];
+  /** Sets how long ago this node last had all writes of the register's node. */
+  const setSilence = ({ node }: Register, silentMs: number) => {
+    Object.assign(node, { asOf: rig.steady() - 1_000 * silentMs });
+  };
+  return { ...rig, usage, charge, peerRegister, peerWindows, setSilence };
+}
 
 test("the increase since the last message is counted, and a decrease is refunded", () => {
   const { charge, peerRegister, remaining } = createUsage([bucket]);
@@ -49,10 +59,10 @@ test("the increase since the last message is counted, and a decrease is refunded
 
   register.units = 5;
   charge(register, grownFrom(30));
-  assert.equal(remaining(), 85);
+  assert.equal(remaining(), 100 - 30 - 10 + 25);
 
   charge(register, grownFrom(5));
-  assert.equal(remaining(), 85, "no change");
+  assert.equal(remaining(), 100 - 30 - 10 + 25, "no change");
 });
 
 /**
@@ -74,9 +84,9 @@ for (const { name, limit } of [
 ] as const) {
   test(`${name}: units count in their own window, by the age of the message`, () => {
     for (const { when, agoMs, present, ...expectedRemaining } of WINDOW_CASES) {
-      const { charge, peerRegister, remaining, clock, steady } = createUsage([limit]);
+      const { charge, peerRegister, peerWindows, remaining, clock } = createUsage([limit]);
       clock.advanceMs(30_000);
-      const windows = windowOf(steady(), agoMs, present, 10 - present);
+      const windows = peerWindows({ startedAgoMs: agoMs, present, before: 10 - present });
 
       charge(peerRegister({ units: 10, windows }), grownFrom(0));
 
@@ -94,7 +104,7 @@ test("debt is capped at the limit, and the excess is dropped and counted", () =>
 
   charge(peerRegister({ units: 1_000_000 }), grownFrom(0));
   // The debt is 50 so far, so 50 more units fit.
-  assert.equal(usage.forgivenUnits, 999_950);
+  assert.equal(usage.forgivenUnits, 1_000_000 - 50);
 
   clock.advanceMs(61_000);
   assert.equal(remaining(), 1, "the debt is a minute long");
@@ -112,55 +122,61 @@ test("a window carries no debt into the next: all excess is dropped", () => {
 });
 
 test("a sliding window counts all units of this window and the one before", () => {
-  const { charge, usage, peerRegister, clock, remaining, steady } = createUsage([sliding]);
+  const { charge, usage, peerRegister, peerWindows, clock, remaining } = createUsage([sliding]);
 
-  charge(peerRegister({ units: 1_000, windows: windowOf(steady(), 0, 600, 400) }), grownFrom(0));
+  charge(
+    peerRegister({ units: 1_000, windows: peerWindows({ present: 600, before: 400 }) }),
+    grownFrom(0),
+  );
   assert.equal(usage.forgivenUnits, 0);
 
-  // That is 54 s into the next window.
-  clock.advanceMs(114_000);
-  assert.equal(remaining(), 40, "a tenth of 600 still counts");
+  clock.advanceMs(60_000 + 54_000);
+  assert.equal(
+    remaining(),
+    100 - 600 / 10,
+    "6 s before the next window ends, a tenth still counts",
+  );
 });
 
-test("before a state transfer, the total of a new register counts in a bucket only as far as it is in use", () => {
-  const { charge, peerRegister, remaining, steady } = createUsage([bucket]);
-  const register = peerRegister({ units: 1_000_000, levels: new Uint8Array([60]) });
-  // This is the first contact with the peer, and its report is 6 s old.
-  Object.assign(register.node, { asOf: Number.NEGATIVE_INFINITY });
+test("before a state transfer, a bucket is charged the peer's level, not its whole total", () => {
+  const { charge, peerRegister, setSilence, remaining, steady } = createUsage([bucket]);
+  const register = peerRegister({ units: 1_000_000, levels: percentInUse(60) });
+  setSilence(register, Number.POSITIVE_INFINITY);
   register.updatedAt = steady() - 6_000_000;
 
-  charge(register, grownFrom(0, { isInitial: true }));
-  assert.equal(remaining(), 50, "60 then, and 10 are back");
+  charge(register, BEFORE_STATE_TRANSFER);
+
+  const refillOfSixSeconds = 10;
+  assert.equal(remaining(), 100 - 60 + refillOfSixSeconds);
 });
 
-test("late units count in a bucket as far as they cannot have returned, and in full if it is used up", () => {
-  // Of 80 units, those count that the silence has not refilled, but at least the level of the peer.
-  const cases = [
-    { level: 5, unreachableMs: 3_600_000, left: 95 },
-    { level: 5, unreachableMs: 6_000, left: 30 },
-    { level: 5, unreachableMs: 36_000, left: 80 },
-    { level: 100, unreachableMs: 3_600_000, left: 20 },
-  ];
-  for (const { level, unreachableMs, left } of cases) {
-    const { charge, peerRegister, remaining, steady } = createUsage([bucket]);
-    const register = peerRegister({ units: 80, levels: new Uint8Array([level]) });
-    Object.assign(register.node.liveness, { isUnreachable: true });
-    Object.assign(register.node, { asOf: steady() - 1_000 * unreachableMs });
+test("before a state transfer, a window that has ended is not charged", () => {
+  const { charge, peerRegister, peerWindows, remaining } = createUsage([minute]);
+  const windows = peerWindows({ startedAgoMs: 90_000, present: 70 });
 
-    charge(register, grownFrom(0));
-    assert.equal(remaining(), left);
-  }
-});
+  charge(peerRegister({ units: 70, levels: percentInUse(70), windows }), BEFORE_STATE_TRANSFER);
 
-test("an expired window stays expired", () => {
-  const { charge, peerRegister, remaining, steady } = createUsage([minute]);
-  const windows = windowOf(steady(), 90_000, 70);
-  charge(
-    peerRegister({ units: 70, levels: new Uint8Array([70]), windows }),
-    grownFrom(0, { isInitial: true }),
-  );
   assert.equal(remaining(), 100);
 });
+
+// A peer was unreachable, and then reports 80 units. The bucket refills 10 units in 6 s.
+for (const { rule, level, silentMs, charged } of [
+  { rule: "less the refill of 6 s", level: 5, silentMs: 6_000, charged: 80 - 10 },
+  { rule: "less the refill of 36 s", level: 5, silentMs: 36_000, charged: 80 - 60 },
+  { rule: "at least up to the peer's level", level: 5, silentMs: 3_600_000, charged: 5 },
+  { rule: "in full if the peer's bucket is empty", level: 100, silentMs: 3_600_000, charged: 80 },
+]) {
+  test(`late units are charged ${rule}`, () => {
+    const { charge, peerRegister, setSilence, remaining } = createUsage([bucket]);
+    const register = peerRegister({ units: 80, levels: percentInUse(level) });
+    Object.assign(register.node.liveness, { isUnreachable: true });
+    setSilence(register, silentMs);
+
+    charge(register, grownFrom(0));
+
+    assert.equal(remaining(), 100 - charged);
+  });
+}
 
 test("if limits are split by weights, a region counts only its own allowed requests", () => {
   const { charge, peerRegister, remaining } = createUsage([bucket], {

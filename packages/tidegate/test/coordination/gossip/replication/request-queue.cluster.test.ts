@@ -16,6 +16,9 @@ import { headerOf, nodeStateOf } from "../messages.ts";
 /** The versions that a peer claims in its syn. With the second, it has counts that node 0 lacks. */
 const NOTHING_NEW = 1;
 const FAR_AHEAD = 1_000_000;
+/** After this time, a node no longer waits for a push. */
+const PUSH_TIMEOUT_MS = 500;
+const NODE_IN_OTHER_REGION = 3;
 
 const day = { limits: [fixedWindow({ limit: 100, window: "1d" })] };
 
@@ -24,7 +27,7 @@ test("a node queries the second peer of a round as soon as the first has answere
   await cluster.pass(1_000);
   const askedAt: number[] = [];
   cluster.sent = (from, _to, message) => {
-    const isSyn = message[3] === 0; // The fourth byte is the kind of the message.
+    const isSyn = readMessage(message).header.kind === "syn";
     if (from === "node-0" && isSyn) askedAt.push(cluster.time.nowUs);
   };
 
@@ -42,68 +45,86 @@ test("a node queries the second peer of a round as soon as the first has answere
   );
 });
 
-/** Creates two regions that have exchanged everything, and a function that returns the first node's responses. */
-async function createAnswering() {
-  const region = (node: number) => (node === 3 ? "us" : "eu");
+const regionOf = (node: number) => (node === NODE_IN_OTHER_REGION ? "us" : "eu");
+
+/** Creates four nodes that have just exchanged a large state, so node 0 expects large answers. */
+async function createBusyCluster(): Promise<Cluster> {
+  const random = createSeededRandom(3);
   const cluster = new Cluster({
     policies: { day },
     nodes: 4,
-    random: createSeededRandom(3),
-    region,
+    random,
+    region: regionOf,
     interval: "1s",
   });
   await cluster.pass(10_000);
-  // Enough for a large message. At the full size, more than fits into one.
-  for (let key = 0; key < sized(6_000, 1_500); key += 1) await cluster.ask(1, "day", `key:${key}`);
-  await cluster.pass(1_150);
 
-  let sent: Uint8Array[] = [];
-  cluster.sent = (from, _to, message) => {
-    if (from === "node-0") sent.push(message.slice());
-  };
-  /** Delivers a syn to node 0, in the name of a peer. Returns the kinds of messages in response. */
-  const askFrom = (
-    node: number,
-    version: number,
-    instance = cluster.nodes[node]!.status().instance,
-  ) => {
-    const { address } = cluster.nodes[node]!;
-    const header = headerOf({ instance, address, region: region(node), to: "node-0" });
-    const writer = new MessageWriter(new ByteWriter(), header, 0, 1_000);
-    const asking = nodeStateOf(instance, address);
-    asking.version = version;
-    writer.digest([asking]);
-    writer.end();
-    sent = [];
-    cluster.deliver("node-0", writer.bytes);
-    const headers = sent.map((message) => readMessage(message).header!);
-    return headers.map(({ kind, declinesPush }) => (declinesPush ? `${kind}, no push` : kind));
-  };
-  return { cluster, askFrom };
+  for (let key = 0; key < sized(6_000, 1_500); key += 1) await cluster.ask(1, "day", `key:${key}`);
+  const roundAndItsAnswersMs = 1_000 + 150;
+  await cluster.pass(roundAndItsAnswersMs);
+  return cluster;
 }
 
-test("while a better informed peer is expected to answer, others are asked not to send the same state", async () => {
-  const { cluster, askFrom } = await createAnswering();
+interface Syn {
+  readonly from: number;
+  readonly version: number;
+  /** The id of the sender's run; left out, the real one. */
+  readonly instance?: string;
+}
 
-  assert.deepEqual(askFrom(1, NOTHING_NEW), ["ack"]);
-  assert.deepEqual(
-    askFrom(1, FAR_AHEAD),
-    ["ack"],
-    "no answer is due from a node without newer counts",
-  );
-  assert.deepEqual(askFrom(2, FAR_AHEAD), ["ack, no push"]);
+/** Delivers a forged syn to node 0. Returns the kinds of the messages that it sends in response. */
+function deliverSyn(cluster: Cluster, syn: Syn): string[] {
+  const { address, status } = cluster.nodes[syn.from]!;
+  const { instance = status().instance } = syn;
+  const header = headerOf({ instance, address, region: regionOf(syn.from), to: "node-0" });
+  const writer = new MessageWriter(new ByteWriter(), header, 0, 1_000);
+  const sender = nodeStateOf(instance, address);
+  sender.version = syn.version;
+  writer.digest([sender]);
+  writer.end();
 
-  // The expected push has timed out by then. Node 3 is the one in the other region.
-  await cluster.pass(510);
-  assert.deepEqual(askFrom(3, FAR_AHEAD), ["ack"]);
-  assert.deepEqual(askFrom(2, NOTHING_NEW), ["ack"], "nodes of other regions may still push");
+  const responses: string[] = [];
+  cluster.sent = (from, _to, message) => {
+    if (from !== "node-0") return;
+    const { kind, declinesPush } = readMessage(message).header;
+    responses.push(declinesPush ? `${kind}, no push` : kind);
+  };
+  cluster.deliver("node-0", writer.bytes);
+  cluster.sent = undefined;
+  return responses;
+}
+
+test("a node that expects no counts from one peer accepts a push from the next", async () => {
+  const cluster = await createBusyCluster();
+
+  assert.deepEqual(deliverSyn(cluster, { from: 1, version: NOTHING_NEW }), ["ack"]);
+  assert.deepEqual(deliverSyn(cluster, { from: 1, version: FAR_AHEAD }), ["ack"]);
 });
 
-test("a new peer is queried, and does not need to send the same state again", async () => {
-  const { askFrom } = await createAnswering();
-  const newInstance = "00000000000000ff";
+test("a node that expects a push declines others, unless it has timed out or is from another region", async () => {
+  const cluster = await createBusyCluster();
+  deliverSyn(cluster, { from: 1, version: NOTHING_NEW });
 
-  assert.deepEqual(askFrom(1, NOTHING_NEW, newInstance), ["syn", "ack, no push"]);
+  deliverSyn(cluster, { from: 1, version: FAR_AHEAD });
+  assert.deepEqual(deliverSyn(cluster, { from: 2, version: FAR_AHEAD }), ["ack, no push"]);
+
+  await cluster.pass(PUSH_TIMEOUT_MS + 10);
+  assert.deepEqual(deliverSyn(cluster, { from: NODE_IN_OTHER_REGION, version: FAR_AHEAD }), [
+    "ack",
+  ]);
+  assert.deepEqual(deliverSyn(cluster, { from: 2, version: NOTHING_NEW }), ["ack"]);
+});
+
+test("a node sends a new peer a syn, and so declines its push", async () => {
+  const cluster = await createBusyCluster();
+
+  const responses = deliverSyn(cluster, {
+    from: 1,
+    version: NOTHING_NEW,
+    instance: "00000000000000ff",
+  });
+
+  assert.deepEqual(responses, ["syn", "ack, no push"]);
 });
 
 test("a large state is sent to each node about once, even over slow links", {
@@ -113,7 +134,7 @@ test("a large state is sent to each node about once, even over slow links", {
   const receivers = 4;
   for (const latencyUs of [1_000, 10_000, 20_000]) {
     const cluster = new Cluster({ policies: { day }, nodes: 5, random: createSeededRandom(3) });
-    Object.assign(cluster.weather, { latencyUs });
+    cluster.weather.latencyUs = latencyUs;
     await cluster.pass(1_000);
 
     let sentRegisters = 0;

@@ -2,7 +2,7 @@
 // gossip message with registers, the nodes' running totals, and with states, the exact counts of their keys. These
 // tests start nodes from files with traffic between their lines, cut by a crash, or joined to older files.
 //
-// Each key has a quota of 1,000. `askAll()` takes one unit of each key on each of the three nodes, which leaves 997.
+// `askAll()` takes one unit of each key on each of the three nodes.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -10,6 +10,27 @@ import { createSeededRandom } from "../../../../../simulator/src/world/seeded-ra
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import type { Cluster } from "../cluster.ts";
 import { askAll, createCluster, expectLeft, MINUTE_MS } from "../quota-cluster.ts";
+
+const QUOTA = 1_000;
+const UNITS_PER_ASK_ALL = 3;
+/** Long enough for all nodes to get each other's counts. */
+const SPREAD_MS = 3_000;
+/** Long enough for the nodes to drop the registers of an idle key, so that only its state is left. */
+const IDLE_MS = 2 * MINUTE_MS;
+
+/** Takes one unit of each key on each node, and lets the counts spread. */
+async function spend(
+  cluster: Cluster,
+  { keys, firstKey = 0 }: { keys: number; firstKey?: number },
+) {
+  await askAll(cluster, keys, firstKey);
+  await cluster.pass(SPREAD_MS);
+}
+
+/** Lets each node write its snapshot, so that its later saves append changes. */
+function writeSnapshots(cluster: Cluster): void {
+  for (const node of cluster.nodes) node.save();
+}
 
 /** Kills node 0, starts it from the lines of a file, and lets the nodes converge. */
 async function restartNode0From(cluster: Cluster, lines: readonly string[]): Promise<void> {
@@ -27,73 +48,70 @@ function countStates(lines: readonly string[]): number {
 test("a save has the state of a key once, however many nodes have counted it", async () => {
   const cluster = await createCluster();
   const earlierLines = cluster.nodes[0]!.save().length;
-  for (let time = 0; time < 2; time += 1) {
-    await askAll(cluster, 1_000);
-    await cluster.pass(3_000);
-  }
+  for (let time = 0; time < 2; time += 1) await spend(cluster, { keys: 1_000 });
 
   assert.equal(countStates(cluster.nodes[0]!.save().slice(earlierLines)), 1_000);
 });
 
-test("if all nodes are killed and one was saving, each unit comes back once", async () => {
+test("if all nodes are killed while one is saving, each unit counts once after their restart", async () => {
   const cluster = await createCluster();
-  await askAll(cluster, 600);
-  await cluster.pass(3_000);
+  await spend(cluster, { keys: 600 });
   const earlierLines = cluster.nodes[0]!.save().length;
-  await askAll(cluster, 1_200);
-  await cluster.pass(3_000);
+  await spend(cluster, { keys: 1_200 });
   const files = cluster.nodes.map((node) => node.save());
-  assert.ok(
-    files[0]!.length > earlierLines + 3,
-    "states come lines before some of their registers",
-  );
+  assert.ok(files[0]!.length > earlierLines + 3, "the last save has several lines to cut between");
 
-  // Cut the file of node 0 after each line of its last save.
-  for (let lines = earlierLines; lines <= files[0]!.length; lines += 1) {
+  for (let cutAt = earlierLines; cutAt <= files[0]!.length; cutAt += 1) {
     for (const node of files.keys()) cluster.kill(node);
     for (const [node, file] of files.entries())
-      cluster.start(node, node === 0 ? file.slice(0, lines) : file);
+      cluster.start(node, node === 0 ? file.slice(0, cutAt) : file);
     await cluster.pass(5_000);
-    // Each `askAll` takes one unit on each of three nodes, and the first 600 keys were asked twice.
-    await expectLeft(cluster, 1_200, (key) => (key < 600 ? 994 : 997));
+
+    await expectLeft(cluster, 1_200, (key) => QUOTA - (key < 600 ? 2 : 1) * UNITS_PER_ASK_ALL);
   }
 });
 
-test("a save that lasts for several rounds has the key that changes in each", async () => {
+test("a slow save includes a key, even if that changes again between any two lines", async () => {
   const cluster = await createCluster({ nodes: 1, interval: "100ms" });
-  await askAll(cluster, 1);
+  const addKeys = ({ keys, firstKey }: { keys: number; firstKey: number }) =>
+    askAll(cluster, keys, firstKey);
+  const useBusyKey = ({ times }: { times: number }) => cluster.ask(0, "api", "k0", times);
+  const roundMs = 110;
+
+  await useBusyKey({ times: 1 });
   await cluster.pass(200);
   const file = cluster.nodes[0]!.save();
-  await askAll(cluster, 1_200, 1);
+  await addKeys({ keys: 1_200, firstKey: 1 });
   await cluster.pass(200);
-  await cluster.ask(0, "api", "k0", 100);
+  await useBusyKey({ times: 100 });
   await cluster.pass(200);
 
-  // `changes()` writes each line on demand. Between two lines, new keys arrive, and "k0" changes again.
+  // `changes()` writes each line on demand.
   for (const line of cluster.nodes[0]!.lines.changes()) {
     file.push(line);
-    await askAll(cluster, 200, 10_000 * file.length);
-    await cluster.pass(110);
-    await cluster.ask(0, "api", "k0");
-    await cluster.pass(110);
+    const firstUnusedKey = 10_000 * file.length;
+    await addKeys({ keys: 200, firstKey: firstUnusedKey });
+    await cluster.pass(roundMs);
+    await useBusyKey({ times: 1 });
+    await cluster.pass(roundMs);
   }
 
   await restartNode0From(cluster, file);
 
   const { remaining } = await cluster.nodes[0]!.limiter.peek({ policy: "api", key: "k0", cost: 0 });
-  // At least the 100 units from before the save count.
-  assert.ok(remaining <= 900, `${remaining} left`);
+  assert.ok(remaining <= QUOTA - 100, `${remaining} left`);
 });
 
-for (const idleMs of [0, 2 * MINUTE_MS]) {
-  test(`nodes that start without room for the registers of ${idleMs} ms ago keep their counts`, async () => {
+for (const { age, idleMs } of [
+  { age: "recent", idleMs: 0 },
+  { age: "old", idleMs: IDLE_MS },
+]) {
+  test(`nodes keep their counts if they restart with too little memory for their ${age} registers`, async () => {
     const roomy = await createCluster();
-    await askAll(roomy, 500);
-    await roomy.pass(3_000);
-    for (const node of roomy.nodes) node.save();
+    await spend(roomy, { keys: 500 });
+    writeSnapshots(roomy);
     await roomy.pass(idleMs);
-    await askAll(roomy, 1, 500);
-    await roomy.pass(3_000);
+    await spend(roomy, { keys: 1, firstKey: 500 });
 
     const random = createSeededRandom(9);
     const cramped = await createCluster({ maxBytes: 300_000, startUs: roomy.time.nowUs, random });
@@ -101,63 +119,60 @@ for (const idleMs of [0, 2 * MINUTE_MS]) {
     for (const [node, { save }] of roomy.nodes.entries()) cramped.start(node, save());
     await cramped.pass(30_000);
 
-    await expectLeft(cramped, 501, () => 997);
+    await expectLeft(cramped, 501, () => QUOTA - UNITS_PER_ASK_ALL);
   });
 }
 
-test("an old file beside its successor undoes no reset", async () => {
+test("a reset holds if a node loads a file from before it together with one from after it", async () => {
   const cluster = await createCluster();
   await askAll(cluster, 1);
-  await cluster.pass(2 * MINUTE_MS);
+  await cluster.pass(IDLE_MS);
   const oldFile = cluster.nodes[0]!.save();
   await cluster.nodes[1]!.limiter.reset({ policy: "api", key: "k0" });
-  await cluster.pass(2 * MINUTE_MS);
+  await cluster.pass(IDLE_MS);
 
   await restartNode0From(cluster, [...oldFile, ...cluster.nodes[0]!.save()]);
 
-  await expectLeft(cluster, 1, () => 1_000);
+  await expectLeft(cluster, 1, () => QUOTA);
 });
 
 for (const kind of ["snapshot", "changes"] as const) {
-  test(`the ${kind} after a long failure of the disk count no forgotten node twice`, async () => {
+  test(`the units of an ended peer count once, if both an old file and the new ${kind} include them`, async () => {
     const cluster = await createCluster();
-    await askAll(cluster, 1);
-    await cluster.pass(3_000);
+    await spend(cluster, { keys: 1 });
     const oldFile = cluster.nodes[0]!.save();
 
     cluster.kill(1);
     cluster.start(1);
     // The peers forget the earlier run of node 1 after ten minutes, but the old file still has its units.
     await cluster.pass(15 * MINUTE_MS);
-    await askAll(cluster, 1);
-    await cluster.pass(3_000);
+    await spend(cluster, { keys: 1 });
     for (const peer of [1, 2]) cluster.kill(peer);
 
     await restartNode0From(cluster, [...oldFile, ...cluster.nodes[0]!.lines[kind]()]);
 
-    // Two calls of `askAll()` took 6 units.
-    await expectLeft(cluster, 1, () => 994);
+    await expectLeft(cluster, 1, () => QUOTA - 2 * UNITS_PER_ASK_ALL);
   });
 }
 
-for (const { node, saved } of [
-  { node: 0, saved: 0 },
-  { node: 0, saved: 2 },
-  { node: 1, saved: 2 },
+for (const { resetOn, savedLines } of [
+  { resetOn: 0, savedLines: 0 },
+  { resetOn: 0, savedLines: 2 },
+  { resetOn: 1, savedLines: 2 },
 ]) {
-  test(`a crash after ${saved} lines of a save undoes no reset of node ${node}`, async () => {
+  test(`resets on node ${resetOn} hold if node 0 crashes after ${savedLines} lines of its next save`, async () => {
     const cluster = await createCluster();
-    await askAll(cluster, 600);
-    await cluster.pass(3_000);
+    const keys = 600;
+    await spend(cluster, { keys });
     const earlierLines = cluster.nodes[0]!.save().length;
-    await askAll(cluster, 600);
-    await cluster.pass(3_000);
-    for (let key = 0; key < 600; key += 1)
-      await cluster.nodes[node]!.limiter.reset({ policy: "api", key: `k${key}` });
-    await cluster.pass(3_000);
+    await spend(cluster, { keys });
+    for (let key = 0; key < keys; key += 1) {
+      await cluster.nodes[resetOn]!.limiter.reset({ policy: "api", key: `k${key}` });
+    }
+    await cluster.pass(SPREAD_MS);
 
-    await restartNode0From(cluster, cluster.nodes[0]!.save().slice(0, earlierLines + saved));
+    await restartNode0From(cluster, cluster.nodes[0]!.save().slice(0, earlierLines + savedLines));
 
-    await expectLeft(cluster, 600, () => 1_000);
+    await expectLeft(cluster, keys, () => QUOTA);
   });
 }

@@ -22,6 +22,11 @@ const QUOTA = 1_000;
 const API = { limits: month(QUOTA) };
 const REQUEST = { policy: "api", key: "k" };
 
+/** Writes the changes of a node to its file. The first call writes a snapshot, and later ones append to that. */
+function updateFile(cluster: Cluster, node: number): void {
+  cluster.nodes[node]!.save();
+}
+
 async function assertAllHaveLeft(cluster: Cluster, units: number, key = "k"): Promise<void> {
   assert.deepEqual(await remaining(cluster, key), [units, units, units]);
 }
@@ -38,7 +43,7 @@ for (const how of ["a reload", "a restart from its file"]) {
     // The cluster keeps this object, so a node that starts from now on has the policy.
     policies.api = API;
     for (const node of [1, 2]) {
-      cluster.nodes[node]!.save();
+      updateFile(cluster, node);
       if (how === "a reload") cluster.nodes[node]!.limiter.setPolicy("api", API);
       else cluster.start(node, await stop(cluster, node));
       await cluster.pass(10_000);
@@ -98,14 +103,16 @@ test("a request counts once although a state transfer has just brought its key u
 
   await stop(cluster, 1);
   cluster.start(1);
-  await cluster.pass(0.1);
+  const beforeAnyMessageMs = 0.1;
+  const untilTransferredMs = 50;
+  await cluster.pass(beforeAnyMessageMs);
   assert.equal(await cluster.ask(1, "api", "k"), 1);
-  await cluster.pass(50);
+  await cluster.pass(untilTransferredMs);
   assert.equal(await cluster.ask(1, "api", "k", 1, 49), 49);
   await cluster.pass(10_000);
 
-  // The nodes took 100 + 1 + 49 units.
-  assert.deepEqual(await remaining(cluster), [850, 850]);
+  const left = QUOTA - 100 - 1 - 49;
+  assert.deepEqual(await remaining(cluster), [left, left]);
 });
 
 test("units from just before a change of limits reach a peer that was cut off", async () => {
@@ -138,7 +145,7 @@ test("a settlement returns units to the quota on all nodes, although the burst l
     );
 });
 
-test("units after the reset of an idle key reach the peers, although its register spans two windows", async () => {
+test("units after the reset of an idle key reach the peers, although it was used in two windows", async () => {
   const limits = [fixedWindow({ limit: 1_000, window: "20s" })];
   const cluster = await createCluster({ policies: { api: { limits } }, interval: "100ms" });
   await take(cluster, 0, 50);
@@ -230,14 +237,18 @@ for (const askedNode of [0, 2]) {
   });
 }
 
-test("a reset reaches the peers while a flood of keys fills the memory", async () => {
-  const cluster = await createCluster({ maxBytes: 100_000 });
-  await take(cluster, 0, 1_000);
-  await cluster.pass(2 * MINUTE_MS);
+async function floodWithMoreKeysEachSecond(cluster: Cluster): Promise<void> {
   for (let keys = 5; keys <= 100; keys += 5) {
     await cluster.pass(1_000);
     for (let key = 0; key < keys; key += 1) await cluster.ask(0, "api", `flood-${key}`);
   }
+}
+
+test("a reset reaches the peers while a flood of keys fills the memory", async () => {
+  const cluster = await createCluster({ maxBytes: 100_000 });
+  await take(cluster, 0, 1_000);
+  await cluster.pass(2 * MINUTE_MS);
+  await floodWithMoreKeysEachSecond(cluster);
 
   await cluster.nodes[0]!.limiter.reset(REQUEST);
   await cluster.pass(MINUTE_MS);
@@ -250,19 +261,21 @@ for (const part of ["snapshot", "changes"]) {
     const cluster = await createCluster();
     const limiter = () => cluster.nodes[0]!.limiter;
     // The first save is the snapshot. After it, the id and the reservation are saved as changes.
-    if (part === "changes") cluster.nodes[0]!.save();
+    if (part === "changes") updateFile(cluster, 0);
     await limiter().check({ ...REQUEST, cost: 5 }, { id: "once" });
     const reservation = await limiter().reserve({ ...REQUEST, cost: 100 }, { ttl: "10m" });
 
     // The check of 5 and the settlement of 30 count once, although both are repeated after each restart.
-    for (const _ of ["open", "settled"]) {
+    const restartAndRepeat = async () => {
       cluster.start(0, await stop(cluster, 0));
       await cluster.pass(10_000);
       assert.equal((await limiter().check({ ...REQUEST, cost: 5 }, { id: "once" })).allowed, true);
-      cluster.nodes[0]!.save();
+      updateFile(cluster, 0);
       assert.equal((await limiter().settle(reservation, 30)).settled, true);
       await cluster.pass(10_000);
       await assertAllHaveLeft(cluster, QUOTA - 5 - 30);
-    }
+    };
+    await restartAndRepeat(); // The reservation is still open.
+    await restartAndRepeat(); // Now it is settled.
   });
 }

@@ -19,6 +19,7 @@ import {
 } from "../../../../src/index.ts";
 import type { Random } from "../../../../src/ports/random.ts";
 import { Cluster } from "../cluster.ts";
+import { stop } from "../quota-cluster.ts";
 
 const LIMIT = 1_000_000;
 const month = calendarWindow({ limit: LIMIT, per: "month" });
@@ -35,9 +36,8 @@ const POLICIES = {
     ],
   },
 };
-const COUNTS = Object.keys(POLICIES).flatMap((policy) =>
-  ["a", "b", "c"].map((key) => ({ policy, key })),
-);
+const KEYS = ["a", "b", "c"];
+const COUNTS = Object.keys(POLICIES).flatMap((policy) => KEYS.map((key) => ({ policy, key })));
 const EXTRA = tokenBucket({ name: "extra", capacity: LIMIT, refill: "1/m" });
 const NODES = [0, 1, 2, 3, 4];
 const TEN_MINUTES_US = 600_000_000;
@@ -75,13 +75,13 @@ class History {
     this.#random = random;
     this.#hasFeatures = seed % 2 === 0;
     const skews = NODES.map(() => below(random, 3) * TEN_MINUTES_US);
-    const regions = below(random, 4) === 0 ? 2 : 1;
+    const regions = this.#oneIn(4) ? 2 : 1;
     this.cluster = new Cluster({
       policies: POLICIES,
       nodes: 3,
       random,
       interval: `${INTERVAL_MS}ms`,
-      maxMessageBytes: below(random, 2) === 0 ? 1_024 : 1_000_000,
+      maxMessageBytes: this.#oneIn(2) ? 1_024 : 1_000_000,
       region: (node) => `region-${node % regions}`,
       skewUs: (node) => skews[node]!,
     });
@@ -105,7 +105,7 @@ class History {
 
     // The other steps need a running node.
     if (node === undefined) return;
-    if (this.#hasFeatures) await this.#useFeature(node);
+    if (this.#hasFeatures) await this.#reconfigureOrReserve(node);
     if (kind === "ask") await this.#ask(node);
     if (kind === "stop") await this.#stop(node);
 
@@ -120,18 +120,24 @@ class History {
     this.cluster.start(node, this.#files.get(node));
   }
 
+  /** Returns true once in so many calls, on average. */
+  #oneIn(calls: number): boolean {
+    return below(this.#random, calls) === 0;
+  }
+
   /** Lets time pass, and then saves the file of each running node. */
   async #pass(ms: number): Promise<void> {
     this.log.push(`  ${ms / 1_000} s`);
     await this.cluster.pass(ms);
     for (const node of this.running) {
       this.#files.set(node, this.cluster.nodes[node]!.save());
+      // Hours of telemetry would fill the memory.
       this.cluster.nodes[node]!.messages.length = 0;
     }
   }
 
   /** Changes one node alone, as in a rolling deploy. The first limit of each policy keeps its count. */
-  async #useFeature(node: number): Promise<void> {
+  async #reconfigureOrReserve(node: number): Promise<void> {
     const { limiter } = this.cluster.nodes[node]!;
     const index = below(this.#random, COUNTS.length);
     const { policy, key } = COUNTS[index]!;
@@ -151,7 +157,7 @@ class History {
   /** Reserves two units of this count and of one under another policy, and settles one unit of each. */
   async #reserveList(node: number, index: number): Promise<void> {
     const { limiter } = this.cluster.nodes[node]!;
-    const listed = [index, (index + 4) % COUNTS.length];
+    const listed = [index, (index + KEYS.length + 1) % COUNTS.length];
     const reservation = await limiter.reserve(listed.map((at) => ({ ...COUNTS[at]!, cost: 2 })));
     if (!reservation.allowed) return;
 
@@ -166,7 +172,7 @@ class History {
       const times = below(this.#random, 3);
       const cost = 1 + below(this.#random, 9);
       const units = await this.cluster.ask(node, policy, key, times, cost);
-      const isRefunded = units > 1 && below(this.#random, 5) === 0;
+      const isRefunded = units > 1 && this.#oneIn(5);
       if (isRefunded) await this.cluster.nodes[node]!.limiter.refund({ policy, key, cost: 1 });
       taken.push(units - (isRefunded ? 1 : 0));
       this.used[index]!.units += taken[index]!;
@@ -174,19 +180,19 @@ class History {
     return taken;
   }
 
-  /** Stops or kills a node at any moment. It stays a member, and keeps its file. */
-  async #stop(node: number): Promise<void> {
-    const { cluster } = this;
-    if (below(this.#random, 2) === 0) {
-      const closed = cluster.nodes[node]!.limiter.close();
-      await cluster.pass(600);
-      await closed;
-      this.#files.set(node, cluster.nodes[node]!.save());
-      return;
-    }
+  /** Ends a node at any moment. It stays a member, and keeps its file. */
+  #stop(node: number): Promise<void> {
+    return this.#oneIn(2) ? this.#close(node) : this.#kill(node);
+  }
 
+  async #close(node: number): Promise<void> {
+    this.#files.set(node, await stop(this.cluster, node));
+  }
+
+  async #kill(node: number): Promise<void> {
+    const { cluster } = this;
     await this.#pass(1.2 * INTERVAL_MS);
-    if (below(this.#random, 3) === 0) {
+    if (this.#oneIn(3)) {
       // The node may be killed before it has delivered or saved these units.
       const taken = await this.#ask(node);
       for (const [index, units] of taken.entries()) this.used[index]!.atRisk += units;
@@ -200,8 +206,8 @@ class History {
   async #replace(node: number): Promise<void> {
     await this.#pass(2 * QUIET_MS);
     await this.#stop(node);
-    const losesFile = below(this.#random, 2) === 0;
-    const leaves = below(this.#random, 2) === 0;
+    const losesFile = this.#oneIn(2);
+    const leaves = this.#oneIn(2);
     this.log.push(`  loses its file: ${losesFile}, is no member: ${leaves}`);
     if (losesFile) this.#files.delete(node);
     if (leaves)
@@ -223,7 +229,7 @@ class History {
   /** Heals the partition, or starts one if there is none. */
   #togglePartition(): void {
     const { weather } = this.cluster;
-    const side = NODES.filter(() => below(this.#random, 2) === 0);
+    const side = NODES.filter(() => this.#oneIn(2));
     const sides = [side, NODES.filter((node) => !side.includes(node))];
     weather.sides =
       weather.sides.length > 0 ? [] : sides.map((nodes) => nodes.map((node) => `node-${node}`));

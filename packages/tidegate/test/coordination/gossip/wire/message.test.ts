@@ -10,14 +10,10 @@ import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { test } from "vitest";
 import { CountedKey } from "../../../../src/coordination/gossip/counts/counted-key.ts";
 import type { NodeState } from "../../../../src/coordination/gossip/counts/node-state.ts";
-import {
-  ByteWriter,
-  MAX_SENT_UNITS,
-  MalformedMessage,
-} from "../../../../src/coordination/gossip/wire/bytes.ts";
+import { ByteWriter, MAX_SENT_UNITS } from "../../../../src/coordination/gossip/wire/bytes.ts";
 import { MAX_VERSION } from "../../../../src/coordination/gossip/wire/layout.ts";
 import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-writer.ts";
-import { readMessage, versionOf } from "../../../../src/coordination/gossip/wire/read-message.ts";
+import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import { headerOf, messageOf, nodeStateOf, updateRegister, writeRegister } from "../messages.ts";
 
 const INSTANCE_A = "0000000000000001";
@@ -31,15 +27,13 @@ function roundTrip(node: NodeState, { from = 0, now = 0 } = {}) {
   return readMessage(messageOf([[node, from]], now)).deltas[0]!;
 }
 
-// What is written can be read
-
 test("a header and a digest survive encoding", () => {
   const header = headerOf({
     kind: "ack",
     askedAddress: "10.0.0.7:9000",
     timestamp: 2 ** 45,
     echo: 77,
-    wanted: { from: 0, listing: 3 },
+    wanted: { from: 0, listing: 3 }, // A position in the list of keys of a state transfer.
   });
   const now = 5_000_000;
   const writer = new MessageWriter(new ByteWriter(), header, now, MAX_MESSAGE_BYTES);
@@ -86,6 +80,7 @@ function createNodeWithRegisters() {
     { startedAt: now, present: Number.POSITIVE_INFINITY, before: 0 },
   ];
   const levels = new Uint8Array([0, 100, 255]);
+  // The cut of a reset lists the totals of each node that it clears.
   const reset = {
     version: 3,
     cut: new Map([[INSTANCE_B, { version: 9, totals: [{ id: 4, version: 7, units: -2 }] }]]),
@@ -118,16 +113,16 @@ test("a delta and a plain register survive encoding", () => {
     address: "a:1",
     region: "us",
     from: 0,
-    loggedAfter: 0,
+    loggedAfter: 0, // No write has been removed from the log.
     to: 4,
-    consistentFrom: 4,
+    consistentFrom: 4, // The latest version that the sender has.
     isComplete: true,
     ageUs: now,
   });
   assert.deepEqual(registers[0], {
     version: 2,
     id: 2,
-    names: { policy: "api", key: "k", version: 2, life: 0 },
+    names: { policy: "api", key: "k", version: 2, life: 0 }, // The units matter for 2^life seconds.
     ageUs: 1_000_000,
     units: -3,
     demand: 9,
@@ -168,7 +163,7 @@ test("names are sent only to receivers that need them", () => {
   );
 });
 
-test("an old write has its age, and the first entry of a register has its last values", () => {
+test("an old write has its age", () => {
   const node = nodeStateOf(INSTANCE_A);
 
   // The register is created as version 2 and updated as version 3, both at the time 0.
@@ -176,8 +171,14 @@ test("an old write has its age, and the first entry of a register has its last v
 
   const late = roundTrip(node, { from: 2, now: 60_000_000 });
   assert.equal(late.registers[0]!.ageUs, 60_000_000);
+});
+
+test("the entry that introduces a register already has its latest units, and their version", () => {
+  const node = nodeStateOf(INSTANCE_A);
+  updateRegister(writeRegister(node, { policy: "api", name: "k" }), { units: 20 });
 
   const [first] = roundTrip(node).registers;
+
   assert.equal(first!.version, 2);
   assert.equal(first!.names!.version, 3);
   assert.equal(first!.units, 20);
@@ -296,80 +297,4 @@ test("random registers survive encoding", async () => {
       assert.deepEqual(read, expected);
     }),
   );
-});
-
-// Invalid messages
-
-const assertRejected = (message: Uint8Array) =>
-  assert.throws(() => readMessage(message), MalformedMessage);
-
-function messageWithNames(policy: string, key: string): Uint8Array {
-  const node = nodeStateOf(INSTANCE_A);
-  writeRegister(node, { policy, name: key });
-  return messageOf([[node, 0]]);
-}
-
-test("the name of a policy with its unit may have 64 + 1 + 64 characters, and a key 200", () => {
-  readMessage(messageWithNames("p".repeat(64), "k".repeat(200)));
-  readMessage(messageWithNames(`${"p".repeat(64)}/${"u".repeat(64)}`, "k"));
-
-  assertRejected(messageWithNames(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
-  assertRejected(messageWithNames("api", "k".repeat(201)));
-});
-
-test("an address of over 512 characters and a region of over 64 are rejected", () => {
-  const longAddress = "a".repeat(513);
-  const longRegion = "r".repeat(65);
-
-  assertRejected(messageOf([[nodeStateOf(INSTANCE_A, longAddress), 0]]));
-  assertRejected(messageOf([[nodeStateOf(INSTANCE_A, "a", longRegion), 0]]));
-  assertRejected(messageOf([], 0, headerOf({ to: longAddress })));
-});
-
-test("a node or a register with a version far above the maximum is rejected", () => {
-  const node = nodeStateOf(INSTANCE_A);
-  node.version = 2 * MAX_VERSION + 1;
-  assertRejected(messageOf([[node, 0]]));
-
-  const nodeWithRegister = nodeStateOf(INSTANCE_A);
-  nodeWithRegister.version = 2 * MAX_VERSION;
-  writeRegister(nodeWithRegister, { policy: "api", name: "k" });
-  assertRejected(messageOf([[nodeWithRegister, 1]]));
-});
-
-test("other versions, unknown kinds and data after the end are rejected", () => {
-  const message = messageOf([]);
-
-  // A message begins with "TG" and the version of the format.
-  assert.equal(versionOf(message), 5);
-  assert.equal(versionOf(new Uint8Array(4)), undefined);
-  assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
-
-  const offsets = { version: 2, kind: 3, endMarker: message.length - 1 };
-  const readWithByte = (offset: number, value: number) => {
-    const bytes = message.slice();
-    bytes[offset] = value;
-    return readMessage(bytes);
-  };
-  assert.throws(() => readWithByte(offsets.version, 1), /unsupported version/);
-  assert.throws(() => readWithByte(offsets.kind, 3), /unknown kind/);
-  assert.throws(() => readWithByte(offsets.endMarker, 3), /no end/);
-
-  // A page of a state transfer may follow the end marker, but nothing may follow the page.
-  const emptyPage = [0, 0, 0, 0, 0, 0, 0];
-  assert.throws(
-    () => readMessage(new Uint8Array([...message, ...emptyPage, 0])),
-    /data after the end marker/,
-  );
-});
-
-test("a truncated message is rejected at every length", () => {
-  const node = nodeStateOf(INSTANCE_A);
-  const windows = [{ startedAt: 0, present: 1, before: 2 }];
-  writeRegister(node, { policy: "api", name: "key" }, { units: 300, windows });
-  const message = messageOf([[node, 0]]);
-
-  for (let length = 0; length < message.length; length += 1) {
-    assert.throws(() => readMessage(message.subarray(0, length)), MalformedMessage, `${length}`);
-  }
 });

@@ -16,45 +16,135 @@ const string = (text: string) => [2 * text.length, ...Buffer.from(text)];
 const HEADER_FLAGS = { present: 0b0000_0001, later: 0b1111_1001 };
 const REGISTER_FLAGS = { present: 0b0110_1000, later: 0b1110_1000 };
 const FORMAT_VERSION = 5;
+const UNITS = 7;
 /** A signed number n ≥ 0 is written as 2n. */
-const SEVEN_UNITS = 14;
+const signed = (number: number) => 2 * number;
+/** A name that the message has not used before. */
+const newName = (text: string) => [0, ...string(text)];
 
-/**
- * Writes a message with every kind of record, byte by byte, so that it does not depend on our writer. Most values are
- * arbitrary. With `addedBytes`, it is a message of a later version, which has them in each extension.
- */
-function writeByHand(kind: number, addedBytes: readonly number[]): Uint8Array {
-  const extension = [addedBytes.length, ...addedBytes];
-  const version = addedBytes.length > 0 ? "later" : "present";
-  const total = [2, 0, SEVEN_UNITS];
-  const records = {
-    start: [...Buffer.from("TG"), FORMAT_VERSION, kind, HEADER_FLAGS[version], INSTANCE],
-    header: [string("a"), string("eu"), string("b"), string(""), 5, 6, 1, 3, extension],
-    digest: [1, INSTANCE, 2, 2, 0, 0, extension],
-    delta: [1, INSTANCE, 0, string("a"), string("eu"), 0, 0],
-    register: [2, 4, REGISTER_FLAGS[version], 0, string("api"), string("k"), 0, 9],
-    values: [0, SEVEN_UNITS, 0, 50],
-    windows: [1, 10, 4, 4],
-    reset: [2, 1, INSTANCE, 2, 1, total],
+/** Returns the bytes of some fields, in their order. The names are only for the reader. */
+const fields = (named: Record<string, number | readonly number[]>) => Object.values(named).flat();
+
+const TOTAL = fields({ id: 2, versionsSinceFirst: 0, units: signed(UNITS) });
+
+/** What differs between the versions. */
+interface Dialect {
+  readonly version: "present" | "later";
+  readonly extension: readonly number[];
+}
+
+const PRESENT: Dialect = { version: "present", extension: fields({ length: 0 }) };
+const LATER: Dialect = {
+  version: "later",
+  extension: fields({ length: 4, added: [255, 1, 0, 2] }),
+};
+
+function header(kind: number, { version, extension }: Dialect): number[] {
+  return fields({
+    magic: [...Buffer.from("TG")],
+    format: FORMAT_VERSION,
+    kind,
+    flags: HEADER_FLAGS[version],
+    instance: INSTANCE,
+    address: string("a"),
+    region: string("eu"),
+    to: string("b"),
+    askedAddress: string(""),
+    timestamp: 5,
+    echo: 6,
+    wantedPage: fields({ fromPlusOne: 1, listing: 3 }),
+    extension,
+  });
+}
+
+function digest({ extension }: Dialect): number[] {
+  return fields({
+    entries: 1,
+    instance: INSTANCE,
+    version: 2,
+    versionsAboveWatermark: 2,
+    ageMs: 0,
+    caughtUpAgeMs: 0,
+    extension,
+  });
+}
+
+function register({ version, extension }: Dialect): number[] {
+  return fields({
+    versionStep: 2,
+    idStep: signed(2),
+    flags: REGISTER_FLAGS[version],
+    introduction: fields({
+      policy: newName("api"),
+      key: string("k"),
+      versionsSinceFirst: 0,
+      life: 9,
+    }),
+    values: fields({ ageMs: 0, units: signed(UNITS), demand: 0, level: 50 }),
+    windows: fields({ count: 1, ageMs: 10, presentPlusOne: 4, before: 4 }),
+    reset: fields({
+      version: 2,
+      writers: 1,
+      instance: INSTANCE,
+      writerVersion: 2,
+      totals: 1,
+      total: TOTAL,
+    }),
     // A register has an extension only if its highest flag is set.
-    endOfRegister: version === "later" ? extension : [],
-    endOfDelta: [0, 2, 1, 0, 0, extension],
-    end: [0],
-    page: [100, 0, 3, 0, extension],
-    state: [1, 1, string("k"), 0, 1, 0, total, 1, 0, extension],
-    endOfPage: [0, 1],
-  };
-  return Uint8Array.from(Object.values(records).flat(2));
+    extension: version === "later" ? extension : [],
+  });
+}
+
+function deltas(dialect: Dialect): number[] {
+  return fields({
+    deltaMark: 1,
+    instance: INSTANCE,
+    hasLeft: 0,
+    address: string("a"),
+    region: string("eu"),
+    from: 0,
+    loggedAfter: 0,
+    register: register(dialect),
+    endOfRegisters: 0,
+    to: 2,
+    isComplete: 1,
+    ageMs: 0,
+    versionsUntilConsistent: 0,
+    extension: dialect.extension,
+    endMark: 0,
+  });
+}
+
+function page({ extension }: Dialect): number[] {
+  return fields({
+    head: fields({ wallUs: 100, forgottenAgeMs: 0, listing: 3, from: 0, extension }),
+    stateMark: 1,
+    numberOfPolicyName: 1,
+    key: string("k"),
+    unpublished: signed(0),
+    registers: fields({ count: 1, node: 0, total: TOTAL, hasReset: 1 }),
+    noCount: 0,
+    extension,
+    endMark: 0,
+    nextPage: 1,
+  });
+}
+
+/** Writes a message with every kind of record, byte by byte, so that it does not depend on our writer. */
+function writeByHand(kind: number, dialect: Dialect): Uint8Array {
+  return Uint8Array.from(
+    [header(kind, dialect), digest(dialect), deltas(dialect), page(dialect)].flat(),
+  );
 }
 
 for (const [index, kind] of ["syn", "ack", "push"].entries()) {
   test(`${kind}: unknown flags and fields change nothing in any record`, () => {
-    const later = writeByHand(index, [255, 1, 0, 2]);
+    const later = writeByHand(index, LATER);
     const read = readMessage(later);
 
-    assert.deepEqual(read, readMessage(writeByHand(index, [])));
+    assert.deepEqual(read, readMessage(writeByHand(index, PRESENT)));
     assert.equal(read.header.kind, kind);
-    assert.equal(read.deltas[0]!.registers[0]!.units, 7);
+    assert.equal(read.deltas[0]!.registers[0]!.units, UNITS);
     assert.equal(read.page!.states[0]!.policy, "api");
     assert.throws(() => readMessage(later.subarray(0, -3)), MalformedMessage);
   });
