@@ -9,12 +9,29 @@ import type { ManualClock } from "../../packages/tidegate/test/support/manual-cl
 import type { Aims } from "./aims.ts";
 import { fc } from "./fast-check.ts";
 import type { Act, History, Step } from "./histories.ts";
+import {
+  BLOCKS_US,
+  BORROW_RECEIPT_US,
+  ID_TTL_US,
+  LIST_RECEIPT_US,
+  RESERVATION_US,
+} from "./history-ttls.ts";
 import type { StoreProtocol } from "./stores.ts";
 
-/** The times for which the steps keep receipts, ids and reservations, and the times of their blocks. */
-const RECORD_SPANS_US = [4e6, 5e6, 10e6, 10e6, 60e6, 1e3, 1e4, 1e5, 1e6];
-/** The ttl of the record that an act leaves. */
-const RECORD_US: Partial<Record<Act, number>> = { named: 5e6, reserve: 10e6, hold: 10e6 };
+/** All times for which a step asks to keep something. Those of reservations are drawn twice as often. */
+const TTLS_US = [
+  BORROW_RECEIPT_US,
+  ID_TTL_US,
+  RESERVATION_US,
+  RESERVATION_US,
+  LIST_RECEIPT_US,
+  ...BLOCKS_US,
+];
+const RECORD_TTL_US_BY_ACT: Partial<Record<Act, number>> = {
+  named: ID_TTL_US,
+  reserve: RESERVATION_US,
+  hold: RESERVATION_US,
+};
 /** A bucket may take a century to fill. Several such pauses would leave the range of exact numbers. */
 const LONGEST_GAP_US = 400 * 86_400e6;
 
@@ -22,7 +39,7 @@ const LONGEST_GAP_US = 400 * 86_400e6;
 function aimArbitrary<const Kind>(...kinds: Kind[]) {
   const aim = fc.record({
     kind: fc.constantFrom(...kinds),
-    // 720 numbers divide evenly among lists of most small lengths.
+    // Its remainders make all choices of the aim. 720 numbers divide evenly among lists of most small lengths.
     pick: fc.nat(719),
     offset: fc.constantFrom(0, 0, 1, -1),
   });
@@ -79,7 +96,7 @@ export class EdgeFinder {
     }
 
     const step = this.#aim(drawn);
-    const ttlUs = RECORD_US[step.act];
+    const ttlUs = RECORD_TTL_US_BY_ACT[step.act];
     if (ttlUs !== undefined) this.#recorded = { step, endUs: this.#clock.now() + ttlUs };
     return step;
   }
@@ -111,46 +128,53 @@ export class EdgeFinder {
     step: Step,
   ): number {
     const nowUs = this.#clock.now();
-    const windows = policy.limits.map(({ windowUs }) => Math.ceil(windowUs));
-    const windowUs = choose(windows, pick);
+    const windowsUs = policy.limits.map(({ windowUs }) => Math.ceil(windowUs));
+    const windowUs = choose(windowsUs, pick);
 
     switch (kind) {
       case "reported":
-        return this.#findReportedEdgeUs(pick, policy, step) + offset;
+        return this.#findEndOfReportedWaitUs(pick, policy, step) + offset;
       case "window":
-        return nowUs - (nowUs % windowUs) + windowUs + offset;
-      case "since": {
-        // A clock that steps back by a window is an edge too.
-        const windowSpans = [windowUs, windowUs, windowUs, 2 * windowUs, -windowUs];
-        const spanUs = choose([...windowSpans, ...windowSpans, ...RECORD_SPANS_US], pick);
-        return choose(this.#instants.slice(0, 3), pick) + spanUs + offset;
-      }
-      case "beyond": {
-        // From 1 to 2.75 times the longest window.
-        const factor = 1 + (pick % 8) / 4;
-        return nowUs + Math.ceil(factor * Math.max(...windows)) + 1;
-      }
+        return endOfWindowUs(nowUs, windowUs) + offset;
+      case "since":
+        return this.#chooseSpanAfterRecentStepUs(pick, windowUs) + offset;
+      case "beyond":
+        return nowUs + chooseSpanBeyondUs(Math.max(...windowsUs), pick);
     }
   }
 
-  /** Returns the exact end of the wait for the step's cost, or that of a limit's count. */
-  #findReportedEdgeUs(pick: number, policy: Policy, { key, cost }: Step): number {
-    const nowUs = this.#clock.now();
-    const waitsAfter = (us: number) => {
-      this.#clock.setUs(nowUs + us);
-      const { retryAfterMs, limits } = this.#peek(policy, key, cost);
-      return [retryAfterMs ?? 0, ...limits.map(({ resetAfterMs }) => resetAfterMs)];
-    };
+  /** Returns the instant that lies a window or a ttl after one of the last three steps. */
+  #chooseSpanAfterRecentStepUs(pick: number, windowUs: number): number {
+    // A clock that steps back by a window is an edge too.
+    const windowSpansUs = [windowUs, windowUs, windowUs, 2 * windowUs, -windowUs];
+    const spanUs = choose([...windowSpansUs, ...windowSpansUs, ...TTLS_US], pick);
+    return choose(this.#instants.slice(0, 3), pick) + spanUs;
+  }
 
-    const waits = [...waitsAfter(0).entries()].filter(([, ms]) => ms > 0);
+  /** Returns the exact end of a wait that a peek reports: that for the step's cost, or for the reset of a limit. */
+  #findEndOfReportedWaitUs(pick: number, policy: Policy, step: Step): number {
+    const nowUs = this.#clock.now();
+    const waitsMsAfter = (us: number) => this.#peekWaitsMsAt(nowUs + us, policy, step);
+
+    const waits = [...waitsMsAfter(0).entries()].filter(([, ms]) => ms > 0);
     if (waits.length === 0) return nowUs;
     const [index, ms] = choose(waits, pick);
 
     // The wait is rounded up to milliseconds. The microsecond in which it drops shows by how much.
-    const dropsAfterUs = findFirstUs((us) => waitsAfter(us)[index]! < ms);
+    const dropsAfterUs = findFirstUs((us) => waitsMsAfter(us)[index]! < ms);
     return nowUs + 1_000 * (ms - 1) + dropsAfterUs;
   }
 
+  /** Returns the waits that a peek reports at another instant, and leaves the clock as it was. */
+  #peekWaitsMsAt(atUs: number, policy: Policy, { key, cost }: Step): number[] {
+    const nowUs = this.#clock.now();
+    this.#clock.setUs(atUs);
+    const { retryAfterMs, limits } = this.#peek(policy, key, cost);
+    this.#clock.setUs(nowUs);
+    return [retryAfterMs ?? 0, ...limits.map(({ resetAfterMs }) => resetAfterMs)];
+  }
+
+  /** Returns a cost at the edge of the units that are left of a limit, or of its whole size. */
   #aimCost(aim: Aims["cost"], policy: Policy, { key, cost }: Step["others"][number]): number {
     if (aim === undefined) return cost;
 
@@ -158,6 +182,16 @@ export class EdgeFinder {
     const aimed = (aim.kind === "left" ? remaining : limit) + aim.offset;
     return Math.min(Math.max(aimed, 0), MAX_UNITS);
   }
+}
+
+function endOfWindowUs(nowUs: number, windowUs: number): number {
+  return nowUs - (nowUs % windowUs) + windowUs;
+}
+
+/** Returns a time that is just longer than 1 to 2.75 windows. */
+function chooseSpanBeyondUs(windowUs: number, pick: number): number {
+  const factor = choose([1, 1.25, 1.5, 1.75, 2, 2.25, 2.5, 2.75], pick);
+  return Math.ceil(factor * windowUs) + 1;
 }
 
 /** Finds the first microsecond of a millisecond from which a condition holds, by a binary search. */

@@ -19,6 +19,7 @@ const WINDOW_US = 60_000_000;
 const PERIOD_US = 100_000;
 /** The cost of the first check of the bucket. */
 const OPENING_COST = 900;
+const DOUBLE_BYTES = 8;
 const CONFIGURATION = `
 coordination: central
 policies:
@@ -62,8 +63,10 @@ export interface ExactnessResult {
   readonly seconds: number;
 }
 
-/** Resolves to whether the request was allowed; undefined if Redis timed out. */
-type Check = (policy: string, key: string, cost?: number) => Promise<boolean | undefined>;
+/** A request is unanswered if Redis timed out. */
+type Verdict = "allowed" | "denied" | "unanswered";
+type Check = (policy: string, key: string, cost?: number) => Promise<Verdict>;
+type Tally = Record<Verdict | "errors", number>;
 
 /** Access to the two processes and their Redis. */
 interface World {
@@ -71,8 +74,10 @@ interface World {
   readonly check: Check;
   /** Time of Redis, in microseconds. */
   nowUs(): Promise<number>;
-  /** The two numbers that Redis stores for a key. */
-  state(policy: string, key: string): Promise<readonly [number, number]>;
+  /** The latest window that Redis has counted in. */
+  readWindow(): Promise<{ startUs: number; count: number }>;
+  /** The instant at which the bucket is full again. */
+  readBucketFullAtUs(): Promise<number>;
 }
 
 /** Starts Redis and two services, runs both limits, and stops everything. */
@@ -92,7 +97,7 @@ export async function showExactness(
     }
 
     const world = createWorld(redis, checks);
-    return [await showWindow(world, options), await showBucket(world, options)];
+    return [await measureWindow(world, options), await measureBucket(world, options)];
   } finally {
     for (const stop of stops) await stop();
   }
@@ -109,21 +114,28 @@ function createWorld(redis: RedisServer, checks: readonly Check[]): World {
       const [seconds, microseconds] = await redis.client.time();
       return Number(seconds) * 1_000_000 + Number(microseconds);
     },
-    async state(policy, key) {
-      const value = await redis.client.getBuffer(`tidegate:v3:{${policy}:${key}}`);
-      if (value === null) throw new Error(`Redis holds nothing for ${policy}:${key}`);
-      // The numbers are doubles of 8 bytes, and follow the text of the rule.
-      const at = value.indexOf("|") + 1;
-      return [value.readDoubleLE(at), value.readDoubleLE(at + 8)];
+    async readWindow() {
+      const state = await readState(redis, "window");
+      return { startUs: state.readDoubleLE(0), count: state.readDoubleLE(DOUBLE_BYTES) };
+    },
+    async readBucketFullAtUs() {
+      return (await readState(redis, "bucket")).readDoubleLE(0);
     },
   };
+}
+
+/** Returns the stored numbers of a policy's limit. They follow the text of its rule, and a "|". */
+async function readState(redis: RedisServer, policy: string): Promise<Buffer> {
+  const value = await redis.client.getBuffer(`tidegate:v3:{${policy}:${KEY}}`);
+  if (value === null) throw new Error(`Redis holds nothing for ${policy}:${KEY}`);
+  return value.subarray(value.indexOf("|") + 1);
 }
 
 /**
  * A window allows LIMIT units in each minute of Redis' clock if more are requested. The run starts with room in its
  * minute. If it still crosses into the next one, that minute's count is read from Redis.
  */
-async function showWindow(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
+async function measureWindow(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
   const twoWindowsMs = (2 * WINDOW_US) / 1_000;
   await eventually(async () => {
     const leftUs = WINDOW_US - ((await world.nowUs()) % WINDOW_US);
@@ -131,95 +143,85 @@ async function showWindow(world: World, options: ExactnessOptions): Promise<Exac
   }, twoWindowsMs);
 
   const firstWindow = Math.floor((await world.nowUs()) / WINDOW_US);
-  const run = await sendRequests(world, "window", KEY, options);
+  const { tally, seconds } = await sendRequests(world, "window", options);
 
-  const [lastStartUs, lastCount] = await world.state("window", KEY);
-  const endedWindows = lastStartUs / WINDOW_US - firstWindow;
-  const recorded = endedWindows * LIMIT + lastCount;
+  const lastWindow = await world.readWindow();
+  const endedWindows = lastWindow.startUs / WINDOW_US - firstWindow;
+  const recorded = endedWindows * LIMIT + lastWindow.count;
   return {
     limit: "fixed window",
-    ...run,
+    requests: countRequests(tally),
+    errors: tally.errors,
+    allowed: tally.allowed,
+    unanswered: tally.unanswered,
+    seconds,
     expected: endedWindows === 0 ? LIMIT : recorded,
     recorded,
   };
 }
 
-/**
- * A bucket that never fills up allows LIMIT + floor((t - t0) / PERIOD_US) units between its first check at t0 and a
- * denial at t. The first check takes OPENING_COST units, so that the bucket cannot be full before the others arrive; t0
- * is then in Redis. No response contains t, but it lies between two readings of the clock. So the run ends with checks
- * until one is denied between two readings of the same period.
- */
-async function showBucket(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
-  const isOpened = await world.check("bucket", KEY, OPENING_COST);
-  if (!isOpened) throw new Error("a full bucket denied");
-  // Redis stores the instant at which the bucket is full again.
-  const [firstFullAtUs] = await world.state("bucket", KEY);
-  const startUs = firstFullAtUs - OPENING_COST * PERIOD_US;
+/** A bucket that never fills up allows LIMIT units, and one for each refill between its first check and a denial. */
+async function measureBucket(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
+  const startUs = await openBucket(world);
+  const requests = options.requests - 1;
+  const { tally, seconds } = await sendRequests(world, "bucket", { ...options, requests });
+  const refills = await emptyBucket(world, startUs, tally);
 
-  const run = await sendRequests(world, "bucket", KEY, {
-    ...options,
-    requests: options.requests - 1,
-  });
-  let requests = run.requests + 1;
-  let allowed = run.allowed + OPENING_COST;
-  let unanswered = run.unanswered;
-
-  const countRefills = async () => Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
-  let expected: number | undefined;
-  while (expected === undefined) {
-    const refillsBefore = await countRefills();
-    const taken = await world.check("bucket", KEY);
-    const refillsAfter = await countRefills();
-
-    requests += 1;
-    if (taken === undefined) unanswered += 1;
-    else if (taken) allowed += 1;
-    else if (refillsBefore === refillsAfter) expected = LIMIT + refillsBefore;
-  }
-
-  const [fullAtUs] = await world.state("bucket", KEY);
   return {
     limit: "token bucket",
-    errors: run.errors,
-    seconds: run.seconds,
-    requests,
-    allowed,
-    unanswered,
-    expected,
-    recorded: (fullAtUs - startUs) / PERIOD_US,
+    errors: tally.errors,
+    seconds,
+    requests: 1 + countRequests(tally),
+    allowed: OPENING_COST + tally.allowed,
+    unanswered: tally.unanswered,
+    expected: LIMIT + refills,
+    recorded: ((await world.readBucketFullAtUs()) - startUs) / PERIOD_US,
   };
 }
 
-/** Sends all requests of a run, and counts their outcomes. */
-async function sendRequests(
-  world: World,
-  policy: string,
-  key: string,
-  options: ExactnessOptions,
-): Promise<Pick<ExactnessResult, "requests" | "errors" | "allowed" | "unanswered" | "seconds">> {
+/** Takes so many units that the bucket cannot be full before the other checks arrive. Returns the instant of that. */
+async function openBucket(world: World): Promise<number> {
+  const verdict = await world.check("bucket", KEY, OPENING_COST);
+  if (verdict !== "allowed") throw new Error("a full bucket denied");
+  return (await world.readBucketFullAtUs()) - OPENING_COST * PERIOD_US;
+}
+
+/**
+ * Checks until a denial, and returns the refills up to it. No response has its instant, so the denial must lie between
+ * two readings of the clock with the same number of refills. Adds its checks to the tally.
+ */
+async function emptyBucket(world: World, startUs: number, tally: Tally): Promise<number> {
+  const countRefills = async () => Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
+  while (true) {
+    const refillsBefore = await countRefills();
+    const verdict = await world.check("bucket", KEY);
+    const refillsAfter = await countRefills();
+
+    tally[verdict] += 1;
+    if (verdict === "denied" && refillsBefore === refillsAfter) return refillsBefore;
+  }
+}
+
+/** Sends all requests of a run, and counts their verdicts. */
+async function sendRequests(world: World, policy: string, options: ExactnessOptions) {
+  const tally: Tally = { allowed: 0, denied: 0, unanswered: 0, errors: 0 };
+  const startedMs = performance.now();
   let sent = 0;
-  let allowed = 0;
-  let unanswered = 0;
-  let errors = 0;
-  const started = performance.now();
 
   async function worker(): Promise<void> {
     while (sent < options.requests) {
       sent += 1;
-      try {
-        const taken = await world.check(policy, key);
-        if (taken === undefined) unanswered += 1;
-        else if (taken) allowed += 1;
-      } catch {
-        errors += 1;
-      }
+      const outcome = await world.check(policy, KEY).catch(() => "errors" as const);
+      tally[outcome] += 1;
     }
   }
 
   await Promise.all(Array.from({ length: options.concurrency }, worker));
-  const seconds = (performance.now() - started) / 1_000;
-  return { requests: sent, errors, allowed, unanswered, seconds };
+  return { tally, seconds: (performance.now() - startedMs) / 1_000 };
+}
+
+function countRequests({ allowed, denied, unanswered, errors }: Tally): number {
+  return allowed + denied + unanswered + errors;
 }
 
 interface RateLimiterClient extends Client {
@@ -242,11 +244,12 @@ function openClient(port: number) {
 
   const client = new RateLimiter(`127.0.0.1:${port}`, grpc.credentials.createInsecure());
   return {
-    check(policy: string, key: string, cost = 1): Promise<boolean | undefined> {
+    check(policy: string, key: string, cost = 1): Promise<Verdict> {
       return new Promise((resolve, reject) => {
         client.CheckLimit({ policy, key, cost }, (error, response) => {
           if (error !== null) reject(error);
-          else resolve(response?.source === "fail-closed" ? undefined : response?.allowed === true);
+          else if (response?.source === "fail-closed") resolve("unanswered");
+          else resolve(response?.allowed ? "allowed" : "denied");
         });
       });
     },

@@ -1,17 +1,27 @@
 // A random history (see histories.ts) runs on two sides, whose results are compared. A side is a store, the limiters on
-// it, and what a caller remembers between steps, such as receipts. A step has few random fields, so remainders of its
-// `id`, its `cost` and its index choose among the variants of an operation.
+// it, and what a caller remembers between steps, such as receipts. Its methods are the operations that need this
+// memory. history-operations.ts has the others.
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import type { Receipt } from "../../packages/tidegate/src/algorithms/state/receipts.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
-import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
+import type { Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
-import { type History, optionsOf, type Step } from "./histories.ts";
+import type { History, Step } from "./histories.ts";
+import { partsOf } from "./history-lists.ts";
+import { optionsOf } from "./history-policies.ts";
+import { BORROW_RECEIPT_US, LIST_RECEIPT_US } from "./history-ttls.ts";
 import type { StoreProtocol } from "./stores.ts";
+
+// All checked lists have one id, which a reservation also uses, and few costs. So a slot sometimes sees the same
+// request again while another does not.
+const LIST_ID = "r0";
+const LIST_COST_COUNT = 3;
+/** Steps with these values of `id`, which are half of all, check their list as in a Cluster. */
+const IDS_IN_SLOTS = [2, 3];
 
 /** A group of checks under one id. */
 interface CheckedList {
@@ -70,9 +80,9 @@ export class Side {
   }
 
   /** Takes all parts of a step's list, and remembers them for giveBackTaken(). */
-  async takeEvery(step: Step): Promise<Outcome> {
+  async takeList(step: Step): Promise<Outcome> {
     const parts = partsOf(this, step);
-    const outcome = await this.store.run({ kind: "take", parts, receiptUs: 60_000_000 });
+    const outcome = await this.store.run({ kind: "take", parts, receiptUs: LIST_RECEIPT_US });
     this.#taken = { parts, outcome };
     return outcome;
   }
@@ -90,7 +100,7 @@ export class Side {
     return this.store.run({ kind: "give", part: parts[index]!, takenAt: outcome.at, receipt });
   }
 
-  /** Takes units with a receipt, or gives back a share of the key's oldest such take. */
+  /** Takes units with a receipt, or gives back a share of the key's oldest such take. The steps take turns. */
   async borrow(step: Step, index: number): Promise<Outcome | undefined> {
     const { key, cost } = step;
     const policy = this.policies[step.policy]!;
@@ -109,27 +119,25 @@ export class Side {
     }
 
     const parts = [{ policy, key, cost }];
-    const outcome = await this.store.run({ kind: "take", parts, receiptUs: 4_000_000 });
+    const outcome = await this.store.run({ kind: "take", parts, receiptUs: BORROW_RECEIPT_US });
     const [receipt] = outcome.receipts;
     if (receipt !== undefined) this.#borrowed.add({ key, takenAt: outcome.at, receipt });
     return outcome;
   }
 
-  /** Checks a group under an id. Without a step, repeats the last group. */
-  async checkList(step?: Step): Promise<Decision | undefined> {
-    if (step !== undefined) {
-      const parts = partsOf(this, step);
-      // Few costs and one id, which a reservation also uses. So a slot sometimes sees the same request again while
-      // another does not.
-      const requests = parts.map(({ policy, key, cost }) => {
-        return { policy: policy.name, key, cost: cost % 3 };
-      });
-      this.#lastList = { policy: step.policy, requests, inSlots: step.id > 1 };
-    }
+  /** Checks the list of a step under an id, and remembers it for repeatList(). */
+  checkList(step: Step): Promise<Decision | undefined> {
+    const requests = partsOf(this, step).map(({ policy, key, cost }) => {
+      return { policy: policy.name, key, cost: cost % LIST_COST_COUNT };
+    });
+    this.#lastList = { policy: step.policy, requests, inSlots: IDS_IN_SLOTS.includes(step.id) };
+    return this.repeatList();
+  }
 
+  async repeatList(): Promise<Decision | undefined> {
     if (this.#lastList === undefined) return undefined;
     const { policy, requests, inSlots } = this.#lastList;
-    return this.#limiterOf(policy, inSlots).check(requests, { id: "r0" });
+    return this.#limiterOf(policy, inSlots).check(requests, { id: LIST_ID });
   }
 
   /** Opens a limiter at its first use, because most histories need few. `inSlots` gives each key a slot of its own. */
@@ -174,76 +182,4 @@ function splitByKey(store: StoreProtocol): StoreProtocol {
     ...bareStore(store),
     split: (parts) => [...Map.groupBy(parts, ({ key }) => key).values()],
   };
-}
-
-/**
- * Returns a command for a list with a unit, under one of two ids. The parts and their costs vary little, so that some
- * takes are retries. Settlements may have other parts than their take, in another order.
- */
-export function listCommand(side: Side, step: Step, index: number): Command {
-  const { act } = step;
-  const id = `p${step.id % 2}`;
-  const parts = [...partsOf(side, step), unitPartOf(side, step)];
-
-  if (act === "debt") return { kind: "take", parts, chargeDenied: index % 2 === 0 };
-  if (act === "hold") return holdCommand(parts, step, id);
-  if (act === "wait") return waitCommand(holdCommand(parts, step, id), step, index);
-
-  // What is left are "prolong" and "end".
-  if (index % 3 === 0) parts.reverse();
-  if (act === "prolong") return { kind: "extend", parts, id };
-
-  // One part in four is settled without a true cost.
-  const settled = parts.map((part, at) =>
-    (index + at) % 4 === 0 ? part : { ...part, used: part.cost },
-  );
-  return { kind: "settle", parts: settled, id };
-}
-
-/** Returns a part for the unit "tokens" of the step's policy. It has the limits of the history's other policy. */
-function unitPartOf(side: Side, { policy, key, others }: Step): Part {
-  // The units of a policy have its settings.
-  const { shadow, blockUs } = side.policies[policy]!;
-  const identity = `${side.other.identity}/tokens ${shadow} ${blockUs}`;
-  const plain = side.other.plain && blockUs === 0;
-  const unit = { ...side.other, name: "api/tokens", identity, shadow, blockUs, plain };
-  return { policy: unit, key, cost: others.length };
-}
-
-/** Reserves the parts under an id, with costs of at most 2. */
-function holdCommand(parts: readonly Part[], { cost }: Step, id: string) {
-  const cheapParts = parts.map((part, at) => ({
-    ...part,
-    cost: at === 0 ? Math.min(cost, 2) : 2 - (at % 3),
-  }));
-  const record = { id, ttlUs: 10_000_000, holds: true };
-  return { kind: "take", parts: cheapParts, record, permit: id, receiptUs: record.ttlUs } as const;
-}
-
-/** Turns a reservation into the take of a waiter, from one of three limiters. */
-function waitCommand(hold: ReturnType<typeof holdCommand>, step: Step, index: number): Command {
-  const waitedUs = [0, 250_000, 5_000_000][step.others.length]!;
-  const waiter = { id: `w${index % 3}`, waitedUs, headStartUs: index % 2 === 0 ? 250_000 : 0 };
-
-  const keepUs = (at: number) => [10_000_000, 20_000, 0, undefined][(step.id + at) % 4];
-  const parts = hold.parts.map((part, at) => ({
-    ...part,
-    keepUs: part.policy.shadow ? undefined : keepUs(at),
-  }));
-
-  // Most waiters have new records, so that no old answer is repeated.
-  const record = index % 4 === 1 ? hold.record : { ...hold.record, id: `w${index}` };
-  return { ...hold, parts, record, waiter };
-}
-
-/** Returns the parts of a step's list. No two of them have the same policy and key. */
-function partsOf(side: Side, { others, key, cost, policy }: Step): Part[] {
-  const first: Part = { policy: side.policies[policy]!, key, cost };
-  const drawn = [first, ...others.map((other) => ({ policy: side.other, ...other }))];
-  const names = drawn.map((part) => `${part.policy.name}:${part.key}`);
-  const parts = drawn.filter((_part, index) => names.indexOf(names[index]!) === index);
-
-  // The longest lists also have the second key of the step's own policy.
-  if (others.length === 2) parts.push({ ...first, key: key === "a" ? "b" : "a" });
-  return parts;
 }

@@ -7,29 +7,28 @@ import { isDeepStrictEqual } from "node:util";
 import { type Decision, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
-import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
+import type { Outcome } from "../../packages/tidegate/src/ports/store.ts";
 import {
   createServerClock,
   type ManualClock,
 } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { EdgeFinder } from "./edges.ts";
 import { fc } from "./fast-check.ts";
-import type { History, Step } from "./histories.ts";
-import { listCommand, Side } from "./history-side.ts";
+import type { Act, History, Step } from "./histories.ts";
+import { type Operation, operationOf } from "./history-operations.ts";
+import { Side } from "./history-side.ts";
 import { openManualRedis, setRedisClock } from "./manual-redis.ts";
 import type { RedisServer } from "./redis-server.ts";
 import type { StoreProtocol } from "./stores.ts";
 
 /** The start of each history, in the middle of all windows. */
 export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;
-const RESERVATION_US = 10_000_000;
-
-/** An operation that runs on both sides. */
-export type Ask = (side: Side) => Promise<unknown>;
+const STEPS_PER_BURST = 4;
+const ACTS_OF_SEVERAL_TICKS: readonly Act[] = ["reset", "whole", "again"];
 
 /** The operations that run at one instant, and their results in memory. */
 interface Tick {
-  readonly asks: readonly Ask[];
+  readonly operations: readonly Operation[];
   readonly expected: unknown[];
   readonly us: number;
   /** Names the tick in a failure. */
@@ -44,7 +43,7 @@ export interface ComparedStore {
   clear(): Promise<unknown>;
 }
 
-/** Runs histories, and returns the number of compared results. */
+/** Asserts that the other store gives the same results as memory. Returns the number of compared results. */
 export async function holdEqual(
   other: RedisServer | ((clock: ManualClock) => ComparedStore),
   histories: fc.Arbitrary<History>,
@@ -82,22 +81,24 @@ async function runInMemory(history: History, clock: ManualClock): Promise<Tick[]
   const memory = new Side(history, clock, () => kept);
   const ticks: Tick[] = [];
 
-  async function run(asks: readonly Ask[], label: string): Promise<void> {
+  async function runTick(operations: readonly Operation[], label: string): Promise<void> {
     const expected = [];
-    for (const ask of asks) expected.push(await answerOf(ask, memory));
-    ticks.push({ asks, expected, us: clock.now(), label });
+    for (const operation of operations) expected.push(await answerOf(operation, memory));
+    ticks.push({ operations, expected, us: clock.now(), label });
   }
 
   clock.setUs(START_US);
   const edges = new EdgeFinder(history, kept, clock);
   for (const [index, drawn] of history.steps.entries()) {
     const step = edges.goTo(drawn);
-    const asks = step.act === "restart" ? [(side: Side) => side.restart()] : asksOf(step, index);
-    await run(asks, `step ${index}, ${step.act}`);
+    const operations =
+      step.act === "restart" ? [(side: Side) => side.restart()] : asksOf(step, index);
+    await runTick(operations, `step ${index}, ${step.act}`);
 
     // A wrong write may change no answer of its own step.
     const isLast = index === history.steps.length - 1;
-    if (step.aims?.peeks || isLast) await run(peeksAfter(step), `the peeks after step ${index}`);
+    if (step.aims?.peeks || isLast)
+      await runTick(peeksAfter(step), `the peeks after step ${index}`);
   }
 
   await memory.close();
@@ -108,38 +109,41 @@ async function runInMemory(history: History, clock: ManualClock): Promise<Tick[]
 async function compareHistory(store: ComparedStore, history: History, clock: ManualClock) {
   const ticks = await runInMemory(history, clock);
 
-  /**
-   * Memory has deleted no key, so its results may show leftovers that the other store has lost with an expired key.
-   * With `expires`, such a difference only makes this return false. A replay without expiry must then be fully equal.
-   */
-  async function replay({ expires }: { expires: boolean }): Promise<boolean> {
+  /** Replays the ticks on the store, and yields each whose results differ. */
+  async function* findDifferences({ expires }: { expires: boolean }) {
     clock.setUs(START_US);
-    const other = new Side(history, clock, store.open);
-    const comparable = expires ? withoutLeftovers : (results: unknown) => results;
-    let isEqual = true;
+    const side = new Side(history, clock, store.open);
     await store.clear();
 
-    for (const [index, { asks, expected, us, label }] of ticks.entries()) {
+    for (const [index, { operations, expected, us, label }] of ticks.entries()) {
       clock.setUs(us);
       // A key stays if the clock will step back to before its expiry, because memory would count it again.
       const expiredUs = expires ? Math.min(...ticks.slice(index).map((later) => later.us)) : 0;
       // The connection keeps the order, so the script reads this time.
       const [, ...actual] = await Promise.all([
         store.setClock?.(expiredUs),
-        ...asks.map((ask) => answerOf(ask, other)),
+        ...operations.map((operation) => answerOf(operation, side)),
       ]);
-      if (isDeepStrictEqual(actual, expected)) continue;
-      isEqual = false;
-      assert.deepEqual(comparable(actual), comparable(expected), `${label}, at ${us} us`);
+      if (!isDeepStrictEqual(actual, expected))
+        yield { actual, expected, place: `${label}, at ${us} us` };
     }
-
-    await other.close();
-    return isEqual;
+    await side.close();
   }
 
-  const wereLeftoversEqual = await replay({ expires: true });
-  if (!wereLeftoversEqual) await replay({ expires: false });
-  return ticks.flatMap(({ asks }) => asks).length;
+  // Memory has deleted no key, so it may show leftovers that the other store has lost with an expired key.
+  let hasDifferences = false;
+  for await (const { actual, expected, place } of findDifferences({ expires: true })) {
+    assert.deepEqual(withoutLeftovers(actual), withoutLeftovers(expected), place);
+    hasDifferences = true;
+  }
+
+  // Without expiry, the leftovers must be equal too.
+  if (hasDifferences) {
+    for await (const { actual, expected, place } of findDifferences({ expires: false })) {
+      assert.deepEqual(actual, expected, place);
+    }
+  }
+  return ticks.flatMap(({ operations }) => operations).length;
 }
 
 /** An unused key still shows its last choice, and old instants in receipts, until it is deleted. */
@@ -167,9 +171,9 @@ function withoutSource(decision: Decision | undefined): object {
 }
 
 /** Returns a result without the fields in which the stores may differ. For an error, it returns the message. */
-export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
+export async function answerOf(operation: Operation, side: Side): Promise<unknown> {
   try {
-    const answer = await ask(side);
+    const answer = await operation(side);
     if (answer === undefined) return undefined;
     if (!("decision" in (answer as object))) return withoutSource(answer as Decision);
 
@@ -193,8 +197,8 @@ export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
 }
 
 /** Returns a peek at each key that a step may have changed. */
-export function peeksAfter({ policy, cost }: Step): Ask[] {
-  return ["a", "b"].flatMap((key): Ask[] => [
+export function peeksAfter({ policy, cost }: Step): Operation[] {
+  return ["a", "b"].flatMap((key): Operation[] => [
     async ({ store, policies }) => store.peek({ policy: policies[policy]!, key, cost }),
     async ({ store, other }) => store.peek({ policy: other, key, cost: 1 }),
     async ({ store, policies }) =>
@@ -202,95 +206,15 @@ export function peeksAfter({ policy, cost }: Step): Ask[] {
   ]);
 }
 
-/** Returns the operation of a step, and others of the same tick. */
-export function asksOf(step: Step, index: number): Ask[] {
-  const asks = [askOf(step, index)];
-  // Sometimes a burst: several checks of two keys in one script call. Not with operations that take several ticks.
-  if (index % 4 === 0 && !["reset", "whole", "again"].includes(step.act)) {
-    for (const { key, cost } of step.others) {
-      asks.push(async ({ store, policies }) => {
-        return store.check({ policy: policies[step.policy]!, key, cost });
-      });
-      asks.push(async ({ store, other }) => store.check({ policy: other, key, cost }));
-    }
-  }
-  return asks;
-}
+/** Returns the operations of a step's tick: its own, and sometimes a burst of checks that share its script call. */
+export function asksOf(step: Step, index: number): Operation[] {
+  const operation = operationOf(step, index);
+  const hasBurst = index % STEPS_PER_BURST === 0 && !ACTS_OF_SEVERAL_TICKS.includes(step.act);
+  if (!hasBurst) return [operation];
 
-/** Returns the operation of a step. Its `id` and `cost` also choose among the variants of an act. */
-function askOf(step: Step, index: number): Ask {
-  const { key, cost, id } = step;
-  const partOf = ({ policies }: Side): Part => ({ policy: policies[step.policy]!, key, cost });
-  const run = (commandOf: (part: Part) => Command): Ask => {
-    return async (side) => side.store.run(commandOf(partOf(side)));
-  };
-
-  switch (step.act) {
-    case "check":
-      if (id === 3) return run((part) => ({ kind: "take", parts: [part], chargeDenied: true }));
-      return async (side) => side.store.check(partOf(side));
-    case "peek":
-      return async (side) => side.store.peek(partOf(side));
-    case "reset":
-      return run((part) => {
-        const only = id < 2 ? undefined : cost % part.policy.limits.length;
-        return { kind: "reset", part, only, previous: id % 2 === 1 };
-      });
-    case "block":
-      if (cost % 3 === 0) return run((part) => ({ kind: "unblock", part }));
-      // From a millisecond to a second.
-      return run((part) => ({ kind: "block", part, forUs: 10 ** (3 + id) }));
-    case "refund":
-      return run((part) => ({
-        kind: "give",
-        part,
-        takenAt: Number.POSITIVE_INFINITY,
-        ...(id === 0 ? { record: { id: "g", ttlUs: part.policy.idTtlUs } } : {}),
-      }));
-    case "named":
-      return run((part) => ({
-        kind: "take",
-        parts: [{ ...part, cost: cost % 3 }],
-        record: { id: `id${id}`, ttlUs: part.policy.idTtlUs },
-      }));
-    case "every":
-      return (side) => side.takeEvery(step);
-    case "undo":
-      return (side) => side.giveBackTaken();
-    case "whole":
-      return (side) => side.checkList(step);
-    case "again":
-      return (side) => side.checkList();
-    case "borrow":
-      return (side) => side.borrow(step, index);
-    case "restart":
-      throw new Error("a restart asks nothing");
-    case "reserve":
-      return run((part) => ({
-        kind: "take",
-        parts: [part],
-        record: { id: `r${id}`, ttlUs: RESERVATION_US, holds: true },
-        receiptUs: RESERVATION_US,
-      }));
-    case "settle":
-      return run((part) => ({ kind: "settle", parts: [usedUp(part)], id: `r${id}` }));
-    case "acquire":
-      return run((part) => ({
-        kind: "take",
-        parts: [{ ...part, cost: (cost % 4) + 1 }],
-        permit: `p${id}`,
-      }));
-    case "release":
-    case "extend": {
-      const kind = step.act === "release" ? "settle" : "extend";
-      return run((part) => ({ kind, parts: [part], id: `p${id}` }));
-    }
-    default:
-      return async (side) => side.store.run(listCommand(side, step, index));
-  }
-}
-
-/** Makes the cost of a part its true cost. */
-function usedUp(part: Part): Part {
-  return { ...part, used: part.cost };
+  const burst = step.others.flatMap(({ key, cost }): Operation[] => [
+    async ({ store, policies }) => store.check({ policy: policies[step.policy]!, key, cost }),
+    async ({ store, other }) => store.check({ policy: other, key, cost }),
+  ]);
+  return [operation, ...burst];
 }

@@ -13,8 +13,11 @@ import type { RedisServer } from "./redis-server.ts";
 const CLOCK_KEY = "test:clock";
 /** A sorted set of keys, by the millisecond of the manual clock at which they expire. */
 const EXPIRIES_KEY = "test:expiries";
-/** The script adds a second to each expiry. No answer may depend on it, so tests leave only enough for rounding. */
-const SLACK_MS = 998;
+/** The script lets each key live a second longer than its state. */
+const EXPIRY_MARGIN_MS = 1_000;
+const ROUNDING_MS = 2;
+/** Keys are deleted this long before their expiry, which proves that no answer depends on the margin. */
+const DELETE_EARLY_MS = EXPIRY_MARGIN_MS - ROUNDING_MS;
 
 /** Takes the time in µs, and the latest expiry to delete in ms. A key that has no expiry any more stays. */
 const SET_CLOCK = `redis.call('SET', '${CLOCK_KEY}', ARGV[1])
@@ -25,7 +28,7 @@ end`;
 
 /** Sets the clock of the scripts, in microseconds, and deletes the keys that have expired by `expiredUs`. */
 export function setRedisClock(server: RedisServer, us: number, expiredUs = us): Promise<unknown> {
-  return server.client.eval(SET_CLOCK, 0, us, expiredUs / 1_000 + SLACK_MS);
+  return server.client.eval(SET_CLOCK, 0, us, expiredUs / 1_000 + DELETE_EARLY_MS);
 }
 
 /** Opens a store whose scripts use the clock of setRedisClock. */
@@ -61,11 +64,14 @@ const CLOCK_EDITS = [
     replacement: `tonumber(redis.call('GET', '${CLOCK_KEY}'))`,
   },
   // An expiry at an instant.
-  { pattern: /call\('PEXPIREAT', key, (\w+)\)/g, replacement: expireAt("key", "$1") },
-  // A SET with a ttl. The groups are the call without its ttl, the key, and the ttl.
   {
-    pattern: /(call\('SET', ([^,]+), .*), 'PX', (.*)\)/g,
-    replacement: `$1) ${expireAt("$2", "now / 1000 + $3")}`,
+    pattern: /call\('PEXPIREAT', key, (?<atMs>\w+)\)/g,
+    replacement: expireAt("key", "$<atMs>"),
+  },
+  // A SET with a ttl becomes a SET without one, and an expiry.
+  {
+    pattern: /call\('SET', (?<key>[^,]+), (?<value>.*), 'PX', (?<ttlMs>.*)\)/g,
+    replacement: `call('SET', $<key>, $<value>) ${expireAt("$<key>", "now / 1000 + $<ttlMs>")}`,
   },
 ];
 const MANUAL_SCRIPT = onManualClock(SCRIPT.text);
@@ -80,28 +86,30 @@ export function onManualClock(script: string): Script {
   return { text, sha: createHash("sha1").update(text).digest("hex") };
 }
 
+const READS_TIME = /local time = (redis\.)?p?call\('TIME'\)/;
+
+/** Right after the script has read TIME, its seconds become 0, and its microseconds the last argument. */
+function withTimeFromArgument(script: string): string {
+  return script.replace(READS_TIME, (read) => `${read} time[1], time[2] = 0, table.remove(ARGV)`);
+}
+
 /**
- * Puts all scripts of a client on a clock, by a further argument. Unlike setRedisClock, that costs Redis no command,
- * so its work can be measured.
+ * The alternative to setRedisClock for benchmarks, which count the commands of Redis. It patches a client to send the
+ * time as a further argument of each script. Keys still expire by the real clock.
  */
 export async function sendTimeAlong(
   client: RedisServer["client"],
   clock: { now(): number },
 ): Promise<void> {
-  const readsTime = /local time = (redis\.)?p?call\('TIME'\)/;
-  // Right after the script has read TIME, its seconds become 0, and its microseconds the last argument.
-  const withTime = (script: string) =>
-    script.replace(readsTime, "$& time[1], time[2] = 0, table.remove(ARGV)");
-  assert.match(SCRIPT.text, readsTime);
-  const sha = String(await client.script("LOAD", withTime(SCRIPT.text)));
+  assert.match(SCRIPT.text, READS_TIME);
+  const patchedSha = String(await client.script("LOAD", withTimeFromArgument(SCRIPT.text)));
 
   const send = client.sendCommand.bind(client);
   client.sendCommand = (command, stream) => {
     // The first argument of EVALSHA is the hash of a script, and that of EVAL is its text.
-    const hashOrText = String(command.args[0]);
-    const replaced = hashOrText === SCRIPT.sha ? sha : withTime(hashOrText);
-    if (replaced !== hashOrText)
-      command.args = [replaced, ...command.args.slice(1), `${clock.now()}`];
+    const original = String(command.args[0]);
+    const patched = original === SCRIPT.sha ? patchedSha : withTimeFromArgument(original);
+    if (patched !== original) command.args = [patched, ...command.args.slice(1), `${clock.now()}`];
     return send(command, stream);
   };
 }

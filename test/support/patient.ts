@@ -5,7 +5,6 @@
 import type { PolicyOptions } from "tidegate";
 import { STEPS, type Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
-import { Connecting } from "../../packages/tidegate/src/stores/redis/connecting.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
 import { LockHolders } from "../../packages/tidegate/src/stores/sql/lock-holders.ts";
 import { SqlStore } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
@@ -13,8 +12,22 @@ import { SqlStore } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
 /** The longest timeout, and the time limit of a Redis call. */
 const LONGEST_MS = 1_000;
 /** A timeout passes in steps, each with its own timer. */
-const DELAYS_MS = [LONGEST_MS, LONGEST_MS / STEPS];
+const LONGEST_STEP_MS = LONGEST_MS / STEPS;
 const FACTOR = 30;
+
+/** Returns policies with the longest timeout, which allow nothing after it. */
+export function patient<Name extends string>(
+  policies: Readonly<Record<Name, PolicyOptions>>,
+): Record<Name, PolicyOptions> {
+  const entries = Object.entries<PolicyOptions>(policies);
+  const patientEntries = entries.map(([name, options]) => [name, patiently(options)]);
+  return Object.fromEntries(patientEntries) as Record<Name, PolicyOptions>;
+}
+
+/** Returns policy options with the longest timeout, which allow nothing after it. */
+export function patiently(options: PolicyOptions): PolicyOptions {
+  return { timeout: LONGEST_MS, onStoreFailure: "deny", ...options };
+}
 
 /**
  * Makes timeouts of 1 s last 30 s in this process. For tests in which no call should time out, and that use no other
@@ -28,7 +41,17 @@ export function extendTimeouts(): () => void {
   };
 }
 
-const extend = (ms: number) => (DELAYS_MS.includes(ms) ? FACTOR * ms : ms);
+/** Extends the timeouts during `work`. For a call that must succeed, in a test whose other calls time out. */
+export function unhurried<T>(work: () => Promise<T>): Promise<T> {
+  const restore = extendTimeouts();
+  return Promise.resolve().then(work).finally(restore);
+}
+
+/** A timer does not know its purpose, so a timeout is recognised by its length. */
+function extend(delayMs: number): number {
+  const isTimeout = delayMs === LONGEST_MS || delayMs === LONGEST_STEP_MS;
+  return isTimeout ? FACTOR * delayMs : delayMs;
+}
 
 function extendTimers() {
   const { after } = systemTimer;
@@ -60,36 +83,4 @@ function extendLockHolding() {
     return findStuck.call(this, holders, from / FACTOR, to / FACTOR);
   };
   return () => Object.assign(LockHolders.prototype, { findStuck });
-}
-
-/** Extends the timeouts during `work`. For a call that must succeed, in a test whose other calls time out. */
-export function unhurried<T>(work: () => Promise<T>): Promise<T> {
-  const restore = extendTimeouts();
-  return Promise.resolve().then(work).finally(restore);
-}
-
-/**
- * A Redis store pings again after its process has stood still, which a busy machine can cause at any moment. This
- * switches those pings off, for tests that count the commands or keys in Redis. Returns a function that undoes it.
- */
-export function ignorePauses(): () => void {
-  const { begin } = Connecting.prototype;
-  Connecting.prototype.begin = function () {
-    if (!this.hasBegun) begin.call(this);
-  };
-  return () => void Object.assign(Connecting.prototype, { begin });
-}
-
-/** Returns policies with the longest timeout, which allow nothing after it. */
-export function patient<Name extends string>(
-  policies: Readonly<Record<Name, PolicyOptions>>,
-): Record<Name, PolicyOptions> {
-  const entries = Object.entries<PolicyOptions>(policies);
-  const patientEntries = entries.map(([name, options]) => [name, patiently(options)]);
-  return Object.fromEntries(patientEntries) as Record<Name, PolicyOptions>;
-}
-
-/** Returns policy options with the longest timeout, which allow nothing after it. */
-export function patiently(options: PolicyOptions): PolicyOptions {
-  return { timeout: LONGEST_MS, onStoreFailure: "deny", ...options };
 }

@@ -17,8 +17,8 @@ export interface Round {
 }
 
 const KILLS = 3;
-/** Kills come 0, 1 or 2 such steps after a worker's calls were sent, to hit them at different stages. */
-const KILL_DELAY_STEP_US = 300;
+/** Kills come this long after a worker's calls were sent, in turn, to hit them at different stages. */
+const KILL_DELAYS_US = [0, 300, 600];
 
 /** Attempts to kill a worker with calls in flight, before a round fails. */
 const MAX_ATTEMPTS = 100;
@@ -30,7 +30,7 @@ const MAX_ATTEMPTS = 100;
 export async function runRounds(
   fleet: Fleet,
   calls: number,
-  race: (round: Round) => Promise<void>,
+  runRound: (round: Round) => Promise<void>,
 ): Promise<void> {
   const { TIDEGATE_RACES_CALLS, TIDEGATE_RACES_SECONDS } = process.env;
   const endMs = performance.now() + 1_000 * Number(TIDEGATE_RACES_SECONDS ?? 0);
@@ -39,7 +39,7 @@ export async function runRounds(
   do {
     await fleet.clear();
     try {
-      await race({ seed, calls: size, kills: KILLS });
+      await runRound({ seed, calls: size, kills: KILLS });
     } catch (error) {
       // A test's own size may be below the minimum of --calls.
       const option = TIDEGATE_RACES_CALLS === undefined ? "" : ` --calls ${size}`;
@@ -56,55 +56,36 @@ const LANES_EACH = 16;
 /**
  * Repeats `act` in many concurrent lanes until the fleet has made all calls of the round. A lane belongs to the worker
  * at its `position`, and continues with its replacement. Any error of `act` but Unanswered ends the race.
- *
- * A worker may answer all its calls before the signal arrives. Such a kill does not count, and the race goes on until
- * enough kills have left calls unanswered.
  */
 export async function race(
   fleet: Fleet,
-  { seed, calls, kills }: Round,
+  round: Round,
   act: (random: SeededRandom, position: number) => Promise<void>,
 ): Promise<void> {
   const askedBefore = fleet.asked;
   const callsMade = () => fleet.asked - askedBefore;
-  const firstKilled = createSeededRandom(seed).below(FLEET_SIZE);
-  let attempts = 0;
-  // The kills that left calls unanswered.
-  let hits = 0;
-  let isKilling = false;
-  let failed = false;
+  const killer = new Killer(fleet, round);
+  let hasFailed = false;
 
-  const killIfDue = async (position: number) => {
-    // Kill one after the other, so that their replacements live for a while.
-    const dueAtCalls = ((hits + 1) * calls) / (kills + 1);
-    const isDue = hits < kills && callsMade() >= dueAtCalls;
-    const isItsTurn = position === (firstKilled + attempts) % FLEET_SIZE;
-    if (!isDue || isKilling || !isItsTurn) return;
-
-    isKilling = true;
-    const unanswered = await fleet.kill(position, (attempts % KILLS) * KILL_DELAY_STEP_US);
-    if (unanswered > 0) hits += 1;
-    attempts += 1;
-    if (attempts === MAX_ATTEMPTS) failed = true;
-    isKilling = false;
-  };
+  const hasWorkLeft = () => callsMade() < round.calls || killer.hits < round.kills;
+  const mustStop = () => hasFailed || killer.hasGivenUp;
 
   const lane = async (position: number, random: SeededRandom) => {
-    while ((callsMade() < calls || hits < kills) && !failed) {
+    while (hasWorkLeft() && !mustStop()) {
       try {
         const done = act(random, position);
-        void killIfDue(position);
+        void killer.killIfDue(position, callsMade());
         await done;
       } catch (error) {
-        if (!(error instanceof Unanswered)) failed = true;
-        if (failed) throw error;
+        if (!(error instanceof Unanswered)) hasFailed = true;
+        if (mustStop()) throw error;
       }
     }
   };
 
   const lanes = Array.from({ length: FLEET_SIZE * LANES_EACH }, (_, index) => {
     // The golden ratio in 32 bits spreads the seeds of the lanes.
-    const laneSeed = seed ^ Math.imul(index + 1, 0x9e3779b1);
+    const laneSeed = round.seed ^ Math.imul(index + 1, 0x9e3779b1);
     return lane(index % FLEET_SIZE, createSeededRandom(laneSeed));
   });
 
@@ -112,7 +93,50 @@ export async function race(
   await fleet.ready();
 
   for (const result of ended) if (result.status === "rejected") throw result.reason;
-  assert.equal(hits, kills, "the killed processes had calls in flight");
+  assert.equal(killer.hits, round.kills, "the killed processes had calls in flight");
+}
+
+/**
+ * Kills the workers in turn, at even intervals of a round. A worker may answer all its calls before the signal arrives.
+ * Such an attempt is no hit, and the next worker is killed at once.
+ */
+class Killer {
+  readonly #fleet: Fleet;
+  readonly #round: Round;
+  readonly #firstPosition: number;
+  #attempts = 0;
+  #hits = 0;
+  #isKilling = false;
+
+  constructor(fleet: Fleet, round: Round) {
+    this.#fleet = fleet;
+    this.#round = round;
+    this.#firstPosition = createSeededRandom(round.seed).below(FLEET_SIZE);
+  }
+
+  /** The number of kills that left calls unanswered. */
+  get hits(): number {
+    return this.#hits;
+  }
+
+  get hasGivenUp(): boolean {
+    return this.#attempts >= MAX_ATTEMPTS;
+  }
+
+  async killIfDue(position: number, callsMade: number): Promise<void> {
+    const { calls, kills } = this.#round;
+    const dueAtCalls = ((this.#hits + 1) * calls) / (kills + 1);
+    const isDue = this.#hits < kills && callsMade >= dueAtCalls;
+    const isItsTurn = position === (this.#firstPosition + this.#attempts) % FLEET_SIZE;
+    if (!isDue || this.#isKilling || !isItsTurn) return;
+
+    this.#isKilling = true;
+    const delayUs = KILL_DELAYS_US[this.#attempts % KILL_DELAYS_US.length]!;
+    const unanswered = await this.#fleet.kill(position, delayUs);
+    if (unanswered > 0) this.#hits += 1;
+    this.#attempts += 1;
+    this.#isKilling = false;
+  }
 }
 
 /** How long a denial is stored if its key has held units. */

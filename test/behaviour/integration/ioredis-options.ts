@@ -28,8 +28,56 @@ const OPTIONS = [
   { keyPrefix: "app:", enableAutoPipelining: true },
 ];
 
+type Options = (typeof OPTIONS)[number];
+
 const SLOT_COUNT = 16_384;
 const bucket = tokenBucket({ capacity: 3, refill: "7/d" });
+
+/** Wraps a client in a Proxy, as modules do that connect on first use. */
+function wrapInProxy(client: Ioredis.Redis): Ioredis.Redis {
+  return new Proxy({} as Ioredis.Redis, {
+    get(_, name) {
+      const member = Reflect.get(client, name);
+      return typeof member === "function" ? member.bind(client) : member;
+    },
+  });
+}
+
+function withAsyncMethods(client: Ioredis.Redis): Ioredis.Redis {
+  return new Proxy(client, {
+    get(_, name) {
+      const member = Reflect.get(client, name);
+      if (typeof member !== "function") return member;
+      return async (...args: unknown[]) => member.apply(client, args);
+    },
+  });
+}
+
+/** Starts a proxy that can lose the reply to the next command with a key, by cutting the connection. */
+async function startCuttingProxy(t: TestContext, server: RedisServer, key: string) {
+  let isArmed = false;
+  let timesSent = 0;
+  const proxy = await startFaultProxy({
+    target: server.port,
+    heard(piece: Buffer) {
+      const hasKey = piece.includes(key);
+      if (hasKey) timesSent += 1;
+      const isCut = isArmed && hasKey && timesSent === 1;
+      void proxy.turn({ kind: isCut ? "cut" : "pass" });
+    },
+  });
+  t.onTestFinished(() => proxy.stop());
+
+  return {
+    port: proxy.port,
+    loseNextReply() {
+      isArmed = true;
+      timesSent = 0;
+    },
+    /** The commands with the key since loseNextReply(). */
+    countSent: () => timesSent,
+  };
+}
 
 /** Declares the tests, within a `describe`. @param load returns a version of ioredis. */
 export function ioredisOptions(
@@ -64,15 +112,36 @@ export function ioredisOptions(
   const requestsOf = (t: TestContext, length: number) =>
     Array.from({ length }, (_, index) => ({ policy: "api", key: `${t.task.name}:${index}` }));
   const requestOf = (t: TestContext) => requestsOf(t, 1)[0]!;
+
+  const addressOf = ({ port }: RedisServer) => ({ host: "127.0.0.1", port });
+
+  /** Returns the slot of a key, its node, and another node. */
+  function placeOf(key: string) {
+    const slot = slotOf(redisKey("tidegate", "api", key));
+    const place = Math.floor((3 * slot) / SLOT_COUNT);
+    return { slot, owner: cluster.nodes[place]!, other: cluster.nodes[(place + 1) % 3]! };
+  }
+
+  /** Returns a Cluster that reaches one of its nodes through a proxy. */
+  function clusterThrough(node: RedisServer, port: number, options = {}) {
+    const natMap = { [`127.0.0.1:${node.port}`]: { host: "127.0.0.1", port } };
+    return new Cluster([{ host: "127.0.0.1", port }], { ...options, natMap });
+  }
+
+  const topologies = {
+    "a server": (options: Options) => ({
+      servers: [redis],
+      client: new Redis({ ...addressOf(redis), ...options }),
+    }),
+    "a Cluster": (options: Options) => ({
+      servers: cluster.nodes,
+      client: new Cluster(cluster.nodes.map(addressOf), { ...options, redisOptions: options }),
+    }),
+  };
   for (const options of OPTIONS) {
-    for (const kind of ["a server", "a Cluster"]) {
-      test(`${kind} counts exactly with ${JSON.stringify(options)}`, async (t) => {
-        const servers = kind === "a server" ? [redis] : cluster.nodes;
-        const addresses = servers.map(({ port }) => ({ host: "127.0.0.1", port }));
-        const client =
-          kind === "a server"
-            ? new Redis({ ...addresses[0]!, ...options })
-            : new Cluster(addresses, { ...options, redisOptions: options });
+    for (const [topology, connect] of Object.entries(topologies)) {
+      test(`${topology} counts exactly with ${JSON.stringify(options)}`, async (t) => {
+        const { servers, client } = connect(options);
         const limiter = open(t, client, { limits: [bucket] });
         const requests = requestsOf(t, 30);
         const checkEach = async (remaining: number) => {
@@ -106,19 +175,6 @@ export function ioredisOptions(
     }
   }
 
-  /** Returns the slot of a key, its node, and another node. */
-  function placeOf(key: string) {
-    const slot = slotOf(redisKey("tidegate", "api", key));
-    const place = Math.floor((3 * slot) / SLOT_COUNT);
-    return { slot, owner: cluster.nodes[place]!, other: cluster.nodes[(place + 1) % 3]! };
-  }
-
-  /** Returns a Cluster that reaches one of its nodes through a proxy. */
-  function clusterThrough(node: RedisServer, port: number, options = {}) {
-    const natMap = { [`127.0.0.1:${node.port}`]: { host: "127.0.0.1", port } };
-    return new Cluster([{ host: "127.0.0.1", port }], { ...options, natMap });
-  }
-
   for (const enableAutoPipelining of [true, false]) {
     const where = enableAutoPipelining ? "the Cluster and its nodes" : "the nodes";
     test(`checks follow a moving slot with automatic pipelines on ${where}`, async (t) => {
@@ -137,7 +193,7 @@ export function ioredisOptions(
       await setSlot(other, "IMPORTING", owner);
       await setSlot(owner, "MIGRATING", other);
 
-      // Each check is a call of its own, and they compete for ASKING.
+      // Each check is a call of its own. The new node takes it only directly after its own ASKING command.
       const checks = Array.from({ length: 50 }, () => limiter.check(request));
       const answers = (await Promise.all(checks)).map(
         ({ source, remaining }) => `${source} ${remaining}`,
@@ -153,12 +209,6 @@ export function ioredisOptions(
     });
   }
 
-  /** Wraps a client in a Proxy, as modules do that connect on first use. */
-  const wrapInProxy = (client: Ioredis.Redis) =>
-    new Proxy({} as Ioredis.Redis, {
-      get: (_, name: "get") => client[name]?.bind?.(client) ?? client[name],
-    });
-
   test("a Cluster whose methods use private fields answers", async (t) => {
     class Counted extends Cluster {
       #calls = 0;
@@ -173,12 +223,7 @@ export function ioredisOptions(
   });
 
   test("a wrapper whose methods are all asynchronous answers", async (t) => {
-    const client = new Proxy(new Redis(redis.port), {
-      get: (target, name: "call") =>
-        typeof target[name] === "function"
-          ? async (...args: [string]) => target[name](...args)
-          : target[name],
-    });
+    const client = withAsyncMethods(new Redis(redis.port));
     const { source } = await open(t, client, { limits: [bucket] }).check(requestOf(t));
     assert.equal(source, "store");
   });
@@ -201,27 +246,23 @@ export function ioredisOptions(
     assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 1 });
   });
 
-  for (const kind of ["a server", "a wrapped client", "a Cluster"]) {
-    test(`${kind} with default options charges a check once if its reply is lost`, async (t) => {
+  const routes = [
+    { name: "a server", isCluster: false, isWrapped: false },
+    { name: "a wrapped client", isCluster: false, isWrapped: true },
+    { name: "a Cluster", isCluster: true, isWrapped: false },
+  ];
+  for (const { name, isCluster, isWrapped } of routes) {
+    test(`${name} with default options charges a check once if its reply is lost`, async (t) => {
       const request = requestOf(t);
-      const server = kind === "a Cluster" ? placeOf(request.key).owner : redis;
-      // While this is positive, the proxy cuts the connection at a command with the key. Each such command lowers it.
-      let cutsLeft = 0;
-      const heard = (piece: Buffer) => {
-        const hasKey = piece.includes(request.key);
-        const isCut = hasKey && cutsLeft > 0;
-        if (hasKey) cutsLeft -= 1;
-        void proxy.turn({ kind: isCut ? "cut" : "pass" });
-      };
-      const proxy = await startFaultProxy({ target: server.port, heard });
-      t.onTestFinished(() => proxy.stop());
-      const client = server === redis ? new Redis(proxy.port) : clusterThrough(server, proxy.port);
-      const given = kind === "a wrapped client" ? wrapInProxy(client as Ioredis.Redis) : client;
+      const server = isCluster ? placeOf(request.key).owner : redis;
+      const proxy = await startCuttingProxy(t, server, request.key);
+      const client = isCluster ? clusterThrough(server, proxy.port) : new Redis(proxy.port);
+      const given = isWrapped ? wrapInProxy(client as Ioredis.Redis) : client;
       const limiter = open(t, given, { limits: [bucket] });
 
       assert.equal((await limiter.check(request)).remaining, 2);
 
-      cutsLeft = 1;
+      proxy.loseNextReply();
       const { source } = await limiter.check(request);
       const { remaining } = await eventually(async () => {
         const decision = await limiter.peek(request);
@@ -231,9 +272,9 @@ export function ioredisOptions(
       assert.deepEqual({ source, remaining }, { source: "fail-closed", remaining: 1 });
 
       // The application's own commands are still sent again.
-      cutsLeft = 1;
+      proxy.loseNextReply();
       assert.equal(await client.exists(`{api:${request.key}}`), 0);
-      assert.ok(cutsLeft < 0, "the command was sent twice");
+      assert.ok(proxy.countSent() >= 2, "the command was sent twice");
     });
   }
 
@@ -255,7 +296,7 @@ export function ioredisOptions(
     assert.equal(timesSent, 1);
   });
 
-  test("the reply to plain checks is packed", async (t) => {
+  test("the reply to plain checks is one binary string, not a list of numbers", async (t) => {
     const client = new Redis(redis.url);
     const limiter = open(t, client, { limits: [bucket] });
     const sent = vi.spyOn(client, "sendCommand");
@@ -269,7 +310,7 @@ export function ioredisOptions(
     assert.ok(Buffer.isBuffer(await sent.mock.results[index]!.value));
   });
 
-  test("a reply with more numbers than Lua can pack is a list", async (t) => {
+  test("a reply with more numbers than Lua can put into one binary string is still read", async (t) => {
     const limits = Array.from({ length: 8 }, (_, index) => {
       return slidingWindow({ limit: 5, window: `${index + 1}d` });
     });

@@ -1,16 +1,23 @@
 // The contract of every store for permits, the units of a concurrency limit. reserve() takes one, settle() releases it,
 // and it ends after its ttl unless extend() renews it. `limiterOf()` opens a limiter with a new policy; its `request`
-// names one key, and `left()` reads a key's remaining units. The clock is real.
+// names one key, and `left()` reads a key's remaining units. The clock is real. test/README.md lists the traps.
 
 import assert from "node:assert/strict";
 import { concurrency, slidingLog } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { patiently } from "tidegate-test-support/patient";
 import { test } from "vitest";
-import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
-import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
+import {
+  AGES,
+  AWKWARD as AWKWARD_IDS,
+  limitsOf,
+  type OpenLimiter,
+  policiesOf,
+} from "./contract-policies.ts";
 
 const HOUR_MS = 3_600_000;
+/** Far more than a test takes. */
+const MAX_ELAPSED_MS = 600_000;
 
 /**
  * Runs the contract of permits.
@@ -45,9 +52,8 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     assert.equal((await limiter.settle(permit)).settled, true);
   });
 
-  test("permits never exceed their limit and are released once, whatever their ids", async () => {
-    const limits = [concurrency({ limit: 5, ttl: "1h" }), slidingLog({ limit: 100, window: AGES })];
-    const { limiter, policy, request, left } = limiterOf(limits);
+  test("permits never exceed their limit, and are released once", async () => {
+    const { limiter, policy, request, left } = limiterOf([permitsNamed(), log]);
 
     const permits = await Promise.all(Array.from({ length: 12 }, () => limiter.reserve(request)));
     const held = permits.filter(({ allowed }) => allowed);
@@ -62,73 +68,98 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
       [1, 1, 2, 2, 3, 3, 4, 4, 5, 5],
     );
     assert.equal(await left(), 5);
+  });
 
-    const three = await limiter.reserve({ ...request, cost: 3 }, { id: "three" });
-    assert.partialDeepStrictEqual(three, { allowed: true, remaining: 2 });
-    assert.equal((await limiter.reserve({ ...request, cost: 3 }, { id: "three" })).remaining, 2);
-    assert.equal(await limiter.extend(three), true);
-    assert.equal((await limiter.settle(three)).settled, true);
+  test("a permit of several units is taken once under its id", async () => {
+    const { limiter, request } = limiterOf([permitsNamed(), log]);
+    const reserveThree = () => limiter.reserve({ ...request, cost: 3 }, { id: "three" });
 
-    for (const id of AWKWARD) {
+    const permit = await reserveThree();
+
+    assert.partialDeepStrictEqual(permit, { allowed: true, remaining: 5 - 3 });
+    assert.equal((await reserveThree()).remaining, 5 - 3);
+    assert.equal(await limiter.extend(permit), true);
+    assert.equal((await limiter.settle(permit)).settled, true);
+  });
+
+  test("a permit can be extended and released, whatever characters its id has", async () => {
+    const { limiter, request } = limiterOf([permitsNamed(), log]);
+
+    for (const id of AWKWARD_IDS) {
       const permit = { ...request, id };
       const name = JSON.stringify(id);
-      assert.equal((await limiter.reserve(...splitId(permit))).allowed, true, name);
+      assert.equal((await limiter.reserve(request, { id })).allowed, true, name);
       assert.equal(await limiter.extend(permit), true, name);
       assert.equal((await limiter.settle(permit)).settled, true, name);
       assert.equal(await limiter.extend(permit), false, name);
     }
   });
 
-  test("acquiring a held permit again under its id does not extend its ttl", async () => {
-    const limits = [
-      concurrency({ limit: 5, ttl: "2h" }),
-      concurrency({ limit: 5, ttl: "1h", name: "short" }),
-    ];
-    const { limiter, policy, request, left } = limiterOf(limits);
-    for (const [index, id] of AWKWARD.entries()) {
-      const permit = { ...request, key: `k${index}`, id };
-      const cost = 1 + (index % 4);
-      const first = await limiter.reserve(...splitId({ ...permit, cost }));
-      assert.equal(first.remaining, 5 - cost, JSON.stringify(id));
-      assert.equal(first.ttlMs, HOUR_MS, JSON.stringify(id));
+  const twoHoursAndOneHour = [
+    concurrency({ limit: 5, ttl: "2h" }),
+    concurrency({ limit: 5, ttl: "1h", name: "short" }),
+  ];
 
-      // A repeated id gets the permit that it has, whatever cost it asks for. The shorter ttl counts.
-      for (const asked of [cost, 1, 9]) {
-        const again = await limiter.reserve(...splitId({ ...permit, cost: asked }));
-        assert.partialDeepStrictEqual(
-          again,
-          { allowed: true, remaining: 5 - cost },
-          JSON.stringify(id),
+  test("a repeated id gets the permit that it holds, whatever cost it asks for", async () => {
+    const { limiter, request, left } = limiterOf(twoHoursAndOneHour);
+
+    for (const [index, id] of AWKWARD_IDS.entries()) {
+      const key = `k${index}`;
+      const name = JSON.stringify(id);
+      const reserve = (cost: number) => limiter.reserve({ ...request, key, cost }, { id });
+      const heldCost = 1 + (index % 4);
+
+      const first = await reserve(heldCost);
+      assert.equal(first.remaining, 5 - heldCost, name);
+      assert.equal(first.ttlMs, HOUR_MS, name);
+
+      for (const cost of [heldCost, 1, 9]) {
+        const again = await reserve(cost);
+        assert.partialDeepStrictEqual(again, { allowed: true, remaining: 5 - heldCost }, name);
+        assert.ok(
+          again.ttlMs <= HOUR_MS && again.ttlMs > HOUR_MS - MAX_ELAPSED_MS,
+          `${again.ttlMs}`,
         );
-        assert.ok(again.ttlMs <= HOUR_MS && again.ttlMs > 3_000_000, `${again.ttlMs}`);
       }
-      assert.equal(await left(permit.key), 5 - cost);
+      assert.equal(await left(key), 5 - heldCost);
     }
+  });
 
-    const held = { ...request, id: "a" };
-    const acquireTtlMs = async () => (await limiter.reserve(...splitId(held))).ttlMs;
+  test("acquiring a held permit again under its id does not extend its ttl", async () => {
+    const { limiter, policy, request } = limiterOf(twoHoursAndOneHour);
+    const id = "a";
+    const acquireTtlMs = async () => (await limiter.reserve(request, { id })).ttlMs;
+
     await acquireTtlMs();
     await eventually(async () => assert.ok((await acquireTtlMs()) < HOUR_MS, "the ttl runs on"));
 
     limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, ttl: "3h" })] }));
-    assert.ok((await acquireTtlMs()) <= 2 * HOUR_MS, "the ttl of the time of its grant");
+    assert.ok((await acquireTtlMs()) <= 2 * HOUR_MS, "a held permit keeps its old ttl");
 
-    assert.equal(await limiter.extend(held), true);
-    assert.ok((await acquireTtlMs()) > 2 * HOUR_MS, "a new permit has the new ttl");
+    assert.equal(await limiter.extend({ ...request, id }), true);
+    assert.ok((await acquireTtlMs()) > 2 * HOUR_MS, "an extension gives it the new ttl");
   });
 
   test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {
     const { limiter, request, left } = limiterOf([concurrency({ limit: 2, ttl: "900ms" })]);
-    const reserveTwo = () => Promise.all([limiter.reserve(request), limiter.reserve(request)]);
-    let [abandoned, renewed] = await reserveTwo();
+    const reserveTwo = async () => {
+      const [abandoned, renewed] = await Promise.all([
+        limiter.reserve(request),
+        limiter.reserve(request),
+      ]);
+      return { abandoned, renewed };
+    };
+    let permits = await reserveTwo();
     assert.equal((await limiter.reserve(request)).allowed, false);
 
+    // Keep renewing one permit until the other has ended. If a busy machine lets both end, start again.
     await eventually(async () => {
-      // A busy machine may extend it too late. Then both ttls have ended.
-      if (!(await limiter.extend(renewed))) [abandoned, renewed] = await reserveTwo();
+      const isRenewed = await limiter.extend(permits.renewed);
+      if (!isRenewed) permits = await reserveTwo();
       assert.equal(await left(), 1);
     });
 
+    const { abandoned, renewed } = permits;
     assert.equal(await limiter.extend(abandoned), false);
     assert.equal((await limiter.settle(abandoned)).settled, false);
     assert.equal((await limiter.settle(renewed)).settled, true);

@@ -35,8 +35,8 @@ function openLimiter(options: RedisStoreOptions): Limiter {
 /** Lets a replica start at once. */
 const SYNC_AT_ONCE = ["--repl-diskless-sync-delay", "0"];
 
-/** The first of a Cluster's three masters has a third of the 16,384 slots. */
-const FIRST_MASTER_SLOTS = 5_461;
+/** Each of a Cluster's three masters has a third of the slots. */
+const SLOTS_PER_MASTER = Math.floor(16_384 / 3);
 
 /** Starts a server with a replica that has received everything. Both stop with the test. */
 async function startWithReplica(
@@ -74,19 +74,57 @@ async function untilStoreDecides(limiter: Limiter, key = "k"): Promise<void> {
 
 const slotOfKey = (key: string) => slotOf(redisKey("tidegate", "api", key));
 
-/** Moves the slot of a key. While the move is under way, the origin redirects with ASK, and afterwards with MOVED. */
-async function redirect(
-  key: string,
-  origin: RedisServer,
-  target: RedisServer,
-  redirection: "ASK" | "MOVED",
-): Promise<void> {
-  const setSlot = async (server: RedisServer, state: string, other: RedisServer) =>
-    server.client.call("CLUSTER", "SETSLOT", slotOfKey(key), state, await idOf(other));
-  await setSlot(target, "IMPORTING", origin);
-  await setSlot(origin, "MIGRATING", target);
-  if (redirection === "MOVED")
-    for (const server of [target, origin]) await setSlot(server, "NODE", target);
+const KEYS = Array.from({ length: 60 }, (_, index) => `key-${index}`);
+
+/** Returns some keys whose slots belong to the master at this place of a new Cluster. */
+function keysOfMaster(place: number): string[] {
+  return KEYS.filter((key) => Math.floor(slotOfKey(key) / SLOTS_PER_MASTER) === place);
+}
+
+/** Tells a server the state of a key's slot, such as "MIGRATING" to its peer. */
+async function setSlot(
+  server: RedisServer,
+  change: { key: string; state: string; peer: RedisServer },
+) {
+  const { key, state, peer } = change;
+  await server.client.call("CLUSTER", "SETSLOT", slotOfKey(key), state, await idOf(peer));
+}
+
+/** While a slot moves, its origin redirects with ASK, and afterwards with MOVED. */
+async function redirect(move: {
+  key: string;
+  origin: RedisServer;
+  target: RedisServer;
+  redirection: "ASK" | "MOVED";
+}): Promise<void> {
+  const { key, origin, target, redirection } = move;
+  await setSlot(target, { key, state: "IMPORTING", peer: origin });
+  await setSlot(origin, { key, state: "MIGRATING", peer: target });
+  if (redirection === "ASK") return;
+
+  await setSlot(target, { key, state: "NODE", peer: target });
+  await setSlot(origin, { key, state: "NODE", peer: target });
+}
+
+/** Starts a Cluster whose slots can move from `origin`, which has a replica, to a master with one or without. */
+async function startClusterForMoves(context: TestContext) {
+  const cluster = await startRedisCluster(() => SYNC_AT_ONCE);
+  context.onTestFinished(() => cluster.stop());
+  const origin = cluster.nodes[0]!;
+  const replicated = cluster.nodes[1]!;
+  const unreplicated = cluster.nodes[2]!;
+  await addReplica(origin, context);
+  await addReplica(replicated, context);
+
+  const [stayingKey, ...movableKeys] = keysOfMaster(0);
+  return {
+    url: cluster.url,
+    origin,
+    replicated,
+    unreplicated,
+    stayingKey: stayingKey!,
+    movableKeys,
+  };
 }
 
 describe("replicas: 1", { skip: withoutRedis }, () => {
@@ -98,7 +136,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     await untilStoreDecides(limiter);
 
     for (let index = 0; index < 50; index += 1) {
-      // A busy machine may time out. Then there is no promise.
+      // A busy machine may time out. The replica may then lag behind.
       if ((await sourceOf(limiter)) !== "store") continue;
       const copy = await replica.client.getBuffer(name);
       assert.deepEqual(copy, await master.client.getBuffer(name));
@@ -183,15 +221,25 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     assert.equal(new Set(waits).size, waits.length);
   });
 
-  test("in a Cluster, each node waits for its own replica", { tags: "long" }, async (context) => {
+  test("rejects clients that may send a WAIT on another connection", () => {
+    const pool = createClientPool({ url: "redis://127.0.0.1:1" });
+    const cluster = createCluster({ rootNodes: [{ url: "redis://127.0.0.1:1" }] });
+    for (const client of [pool, cluster]) {
+      assert.throws(() => openLimiter({ client }), /replicas needs a client with one connection/);
+    }
+  });
+});
+
+describe("replicas: 1 in a Cluster", { tags: "long", skip: withoutRedis }, () => {
+  test("each node waits for its own replica", async (context) => {
     const cluster = await startRedisCluster(() => SYNC_AT_ONCE);
     context.onTestFinished(() => cluster.stop());
     await addReplica(cluster.nodes[0]!, context);
     const limiter = openLimiter({ url: cluster.url });
     context.onTestFinished(() => limiter.close());
-    const keys = Array.from({ length: 12 }, (_, index) => `key-${index}`);
-    const isFirst = (key: string) => slotOfKey(key) < FIRST_MASTER_SLOTS;
-    const [replicated, unreplicated] = [keys.filter(isFirst), keys.filter((key) => !isFirst(key))];
+    const keys = KEYS.slice(0, 12);
+    const replicated = keys.filter((key) => keysOfMaster(0).includes(key));
+    const unreplicated = keys.filter((key) => !replicated.includes(key));
     assert.ok(replicated.length > 0 && unreplicated.length > 0);
 
     await eventually(async () => {
@@ -200,64 +248,53 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     for (const key of unreplicated) assert.equal(await sourceOf(limiter, key), "fail-closed");
   });
 
-  test("a check that a Cluster redirects waits for the replica of its new node", {
-    tags: "long",
-  }, async (context) => {
-    const cluster = await startRedisCluster(() => SYNC_AT_ONCE);
-    context.onTestFinished(() => cluster.stop());
-    const [origin, replicated, unreplicated] = cluster.nodes as [
-      RedisServer,
-      RedisServer,
-      RedisServer,
-    ];
-    for (const master of [origin, replicated]) await addReplica(master, context);
-    const limiter = openLimiter({ url: cluster.url });
+  test("a redirected check waits for the replica of its new node", async (context) => {
+    const { url, origin, replicated, unreplicated, stayingKey, movableKeys } =
+      await startClusterForMoves(context);
+    const limiter = openLimiter({ url });
     context.onTestFinished(() => limiter.close());
-    const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`);
-    const originKeys = keys.filter((key) => slotOfKey(key) < FIRST_MASTER_SLOTS);
-    // A key of each master that has a replica.
-    const probes = [
-      originKeys.pop()!,
-      keys.find((key) => Math.floor(slotOfKey(key) / 5_462) === 1)!,
-    ];
+    const untilBothReplicasConfirm = () =>
+      eventually(async () => {
+        assert.equal(await sourceOf(limiter, stayingKey), "store");
+        assert.equal(await sourceOf(limiter, keysOfMaster(1)[0]), "store");
+      });
+    const moves = [
+      { target: replicated, redirection: "ASK", source: "store" },
+      { target: replicated, redirection: "MOVED", source: "store" },
+      { target: unreplicated, redirection: "ASK", source: "fail-closed" },
+      { target: unreplicated, redirection: "MOVED", source: "fail-closed" },
+    ] as const;
 
-    for (const { target, expected } of [
-      { target: replicated, expected: "store" },
-      { target: unreplicated, expected: "fail-closed" },
-    ]) {
-      for (const redirection of ["ASK", "MOVED"] as const) {
-        await eventually(async () => {
-          for (const key of probes) assert.equal(await sourceOf(limiter, key), "store");
-        });
-        const key = originKeys.pop()!;
-        await redirect(key, origin, target, redirection);
+    for (const [index, { target, redirection, source }] of moves.entries()) {
+      const key = movableKeys[index]!;
+      await untilBothReplicasConfirm();
 
-        assert.equal(await sourceOf(limiter, key), expected, redirection);
-      }
+      await redirect({ key, origin, target, redirection });
+
+      assert.equal(await sourceOf(limiter, key), source, redirection);
     }
-
-    // Without a connection to the old node, ioredis sends a call and its WAIT to any two nodes.
-    // Sixteen limiters try it, so that some pick a node with a replica for the WAIT.
-    const limiters = Array.from({ length: 16 }, () => openLimiter({ url: cluster.url }));
-    context.onTestFinished(async () => {
-      await Promise.all(limiters.map((other) => other.close()));
-    });
-    for (const other of limiters) await untilStoreDecides(other, probes[0]);
-    const key = originKeys.pop()!;
-    const id = await idOf(unreplicated);
-    for (const { client } of [unreplicated, origin, replicated])
-      await client.call("CLUSTER", "SETSLOT", slotOfKey(key), "NODE", id);
-    await origin.client.call("CLIENT", "KILL", "TYPE", "normal");
-    await settled();
-    const sources = await Promise.all(limiters.map((other) => sourceOf(other, key)));
-    assert.deepEqual(new Set(sources), new Set(["fail-closed"]));
   });
 
-  test("rejects clients that may send a WAIT on another connection", () => {
-    const pool = createClientPool({ url: "redis://127.0.0.1:1" });
-    const cluster = createCluster({ rootNodes: [{ url: "redis://127.0.0.1:1" }] });
-    for (const client of [pool, cluster]) {
-      assert.throws(() => openLimiter({ client }), /replicas needs a client with one connection/);
+  // Without a connection to the old node, ioredis sends a call and its WAIT to any two nodes.
+  test("the replica of another node does not confirm a check whose slot has moved", async (context) => {
+    const { url, origin, replicated, unreplicated, stayingKey, movableKeys } =
+      await startClusterForMoves(context);
+    // So many that some pick a node with a replica for the WAIT.
+    const limiters = Array.from({ length: 16 }, () => openLimiter({ url }));
+    context.onTestFinished(async () => {
+      await Promise.all(limiters.map((limiter) => limiter.close()));
+    });
+    await untilStoreDecides(limiters[0]!, keysOfMaster(1)[0]);
+    for (const limiter of limiters) await untilStoreDecides(limiter, stayingKey);
+    const key = movableKeys[0]!;
+
+    for (const server of [unreplicated, origin, replicated]) {
+      await setSlot(server, { key, state: "NODE", peer: unreplicated });
     }
+    await origin.client.call("CLIENT", "KILL", "TYPE", "normal");
+    await settled();
+
+    const sources = await Promise.all(limiters.map((limiter) => sourceOf(limiter, key)));
+    assert.deepEqual(new Set(sources), new Set(["fail-closed"]));
   });
 });

@@ -1,9 +1,9 @@
 // Eight processes reserve estimates of the same keys and settle them at once. Some are killed meanwhile.
 //
-// A settlement replaces the estimate by the actual cost, which may put the key into debt. The fleet is those processes,
-// each at a position. In a round, race() repeats an action in many lanes of each, and kills a few of them unless
-// `kills` is 0. A ledger tracks the least and the most units that each key can have in use, and askFor() throws if a
-// decision contradicts it. A sum is exact if both are equal. "Traps" are listed in test/README.md.
+// A settlement replaces the estimate by the actual cost, which may put the key into debt. race() repeats an action
+// concurrently in all processes. From the answers, a ledger knows the least and the most units that each key can have
+// in use. askFor() throws if a decision contradicts it, and readAccount() if Redis does.
+// test/README.md lists the traps.
 
 import assert from "node:assert/strict";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
@@ -38,63 +38,82 @@ const WORKLOADS = [
   { name: "few units of many keys", maxEstimate: 1, keyCounts: { "estimate-few": 100 } },
 ];
 
+/** Returns a function that draws reservations. Its keys change so often that half of the requested units fit. */
+function createReservationSource(seed: number, { maxEstimate, keyCounts }: Workload) {
+  const policies = Object.keys(keyCounts) as PolicyName[];
+  const unitsOfAllKeys = policies.reduce(
+    (sum, policy) => sum + LIMITS[policy] * keyCounts[policy]!,
+    0,
+  );
+  let askedUnits = 0;
+  let count = 0;
+
+  return (random: SeededRandom) => {
+    count += 1;
+    const policy = random.pick(policies);
+    const cost = random.between(1, maxEstimate);
+    askedUnits += cost;
+    const generation = Math.floor(askedUnits / (2 * unitsOfAllKeys));
+    const key = `${seed}-${generation}-${random.below(keyCounts[policy]!)}`;
+    return { policy, key, id: `${seed}-${count}`, cost };
+  };
+}
+
+type Reservation = ReturnType<ReturnType<typeof createReservationSource>>;
+
+/** Adds up the estimates that are reserved and not yet settled, and throws if they exceed a limit. */
+class UnsettledUnits {
+  readonly #byKey = new Map<string, number>();
+
+  add({ policy, key, cost }: Reservation): void {
+    const name = `${policy}:${key}`;
+    const units = (this.#byKey.get(name) ?? 0) + cost;
+    this.#byKey.set(name, units);
+    assert.ok(units <= LIMITS[policy], `${units} units of ${name} are reserved and not settled`);
+  }
+
+  remove({ policy, key, cost }: Reservation): void {
+    const name = `${policy}:${key}`;
+    this.#byKey.set(name, this.#byKey.get(name)! - cost);
+  }
+}
+
 describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));
 
-  /** Runs a round with `keyCounts` keys of each policy at a time, and estimates up to `maxEstimate`. */
-  async function raceReservations(round: Round, { maxEstimate, keyCounts }: Workload) {
+  /** Runs a round in which each action reserves, works and settles. Returns its ledger. */
+  async function raceReservations(round: Round, workload: Workload): Promise<Ledger> {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-    const policies = Object.keys(keyCounts) as PolicyName[];
-    const unsettled = new Map<string, number>();
-    const room = policies.reduce((sum, policy) => sum + LIMITS[policy] * keyCounts[policy]!, 0);
-    let askedUnits = 0;
-    let requestCount = 0;
+    const drawReservation = createReservationSource(round.seed, workload);
+    const unsettled = new UnsettledUnits();
 
     await race(fleet, round, async (random, position) => {
-      requestCount += 1;
-      const policy = random.pick(policies);
-      const cost = random.between(1, maxEstimate);
-      askedUnits += cost;
-      // The keys change so often that half of the requested units fit.
-      const phase = Math.floor(askedUnits / (2 * room));
-      const key = `${round.seed}-${phase}-${random.below(keyCounts[policy]!)}`;
-      const held = { policy, key, id: `${round.seed}-${requestCount}` };
-      const entry = { ...held, cost };
-      const { allowed } = await askFor(ledger, [entry], () =>
-        fleet.call(position, "reserve", entry),
+      const reservation = drawReservation(random);
+      const { cost: estimate, ...held } = reservation;
+      const { allowed } = await askFor(ledger, [reservation], () =>
+        fleet.call(position, "reserve", reservation),
       );
       if (!allowed) return;
+      unsettled.add(reservation);
 
-      const name = `${policy}:${key}`;
-      const unsettledUnits = (unsettled.get(name) ?? 0) + cost;
-      unsettled.set(name, unsettledUnits);
-      assert.ok(
-        unsettledUnits <= LIMITS[policy],
-        `${unsettledUnits} units of ${name} are reserved and not settled`,
-      );
+      // Up to three comparisons with Redis stand for the work.
+      const workSteps = random.below(4);
+      for (let step = 0; step < workSteps; step += 1) await readAccount(ledger, redis.client, held);
+      const isAbandoned = random.below(10) === 0;
+      if (isAbandoned) return;
 
-      // The work takes time, and some reservations are never settled.
-      for (let wait = random.below(4); wait > 0; wait -= 1) {
-        await readAccount(ledger, redis.client, held);
-      }
-      if (random.below(10) === 0) return;
-
-      unsettled.set(name, unsettled.get(name)! - cost);
-      const actual = random.between(0, 2 * cost);
-      const confirmSettlement = ledger.settle(entry, actual);
+      unsettled.remove(reservation);
+      const actual = random.between(0, 2 * estimate);
+      const confirmSettlement = ledger.settle(reservation, actual);
       assert.ok((await fleet.call(drawSettler(random, position), "settle", held, actual)).settled);
       confirmSettlement();
 
-      // Settle every third one again, for another cost.
-      if (random.below(3) > 0) return;
-      const again = await fleet.call(
-        drawSettler(random, position),
-        "settle",
-        held,
-        random.below(20),
-      );
+      const isSettledAgain = random.below(3) === 0;
+      if (!isSettledAgain) return;
+      const settler = drawSettler(random, position);
+      const again = await fleet.call(settler, "settle", held, random.below(20));
       assert.ok(again.settled, "a second settlement changes nothing");
     });
     return ledger;
@@ -126,12 +145,13 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
 
   test("trap 4: a reservation settled by several processes at once is settled once", async () => {
     await runRounds(fleet, 3_000, async (round) => {
-      // Each key has one reservation. `possible` are the units that may be in use after its settlements.
-      const contests: { readonly key: string; readonly possible: readonly number[] }[] = [];
+      // Each key has one reservation. It gets no entry here if its process is killed before the settlements.
+      const possibleUnitsByKey = new Map<string, number[]>();
+      let keyCount = 0;
+
       await race(fleet, round, async (random, position) => {
-        const key = `${round.seed}-${contests.length}`;
-        const possible: number[] = [];
-        contests.push({ key, possible });
+        const key = `${round.seed}-${keyCount}`;
+        keyCount += 1;
         const estimate = random.between(1, 50);
         const reserve = { policy: "shared-id", key, id: "r", cost: estimate };
         assert.ok((await fleet.call(position, "reserve", reserve)).allowed);
@@ -149,13 +169,11 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
 
         const answered = settlements.filter((settlement) => settlement.status === "fulfilled");
         assert.ok(answered.every(({ value }) => value.settled));
-        possible.push(...actuals);
         // If all these processes were killed, none may have reached Redis.
-        if (answered.length === 0) possible.push(estimate);
+        possibleUnitsByKey.set(key, answered.length === 0 ? [...actuals, estimate] : actuals);
       });
 
-      for (const { key, possible } of contests) {
-        if (possible.length === 0) continue;
+      for (const [key, possible] of possibleUnitsByKey) {
         const units = await unitsInRedis(redis.client, "shared-id", key);
         assert.ok(
           possible.includes(units),

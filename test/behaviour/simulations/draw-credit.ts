@@ -24,34 +24,86 @@ import { drawFault } from "./draw-fault.ts";
 
 /** Nodes give credit once they have discovered each other. Until then they get hardly any requests. */
 const QUIET_S = 6;
+const SLOW_NETWORK_MS = 500;
+/** A crashed node is replaced at once. */
+const CRASH_MS = 1;
+/** Under a skewed load, the first node has this weight for each node, and the others 1. */
+const SKEW = 9;
+
+interface Kind {
+  readonly name: "turnover" | "faulty" | "calm";
+  /** The values to pick from. One that is listed twice is picked twice as often. */
+  readonly nodes: readonly number[];
+  readonly keys: readonly number[];
+  readonly busySeconds: readonly number[];
+  readonly maxOvershoot: readonly number[];
+  readonly costsOfStreams: readonly (readonly number[])[];
+  readonly reloadsPerSecond: readonly number[];
+  /** A multiple of what the tightest limit allows, within bounds in requests a second for each key. */
+  readonly load: Record<"minRatio" | "maxRatio" | "minRate" | "maxRate", number>;
+  drawLimits(random: SeededRandom): readonly Limit[];
+}
+
+const TURNOVER: Kind = {
+  name: "turnover",
+  nodes: [2, 3, 5],
+  keys: [10, 30],
+  // A restarted node needs time to discover the others again.
+  busySeconds: [50, 90],
+  maxOvershoot: [0.5, 1],
+  costsOfStreams: [[1], [2], [5]],
+  reloadsPerSecond: [0, 0, 0, 0.1, 1],
+  load: { minRatio: 2, maxRatio: 6, minRate: 0.1, maxRate: 50 },
+  drawLimits: (random) => [drawSlowLimit(random)],
+};
+const CALM: Kind = {
+  name: "calm",
+  nodes: [1, 2, 3, 5, 8, 12],
+  keys: [1, 1, 2, 5],
+  busySeconds: [2, 5, 10],
+  maxOvershoot: [0.05, 0.25, 0.5, 1],
+  costsOfStreams: [[1], [1], [1, 2, 5], [1, 3, 10, 40]],
+  reloadsPerSecond: [0, 0, 0, 0.1, 10],
+  load: { minRatio: 0.3, maxRatio: 30, minRate: 20, maxRate: 3_000 },
+  drawLimits: (random) => nameTwins(drawLimits(random)),
+};
+const FAULTY: Kind = { ...CALM, name: "faulty" };
+
+/** What has been drawn first, and the other draws depend on. */
+interface Shape {
+  readonly kind: Kind;
+  readonly nodes: number;
+  readonly keys: number;
+  readonly seconds: number;
+}
+
+function drawKind(random: SeededRandom): Kind {
+  if (chance(random) < 0.25) return TURNOVER;
+  return chance(random) < 0.5 ? FAULTY : CALM;
+}
 
 /** Draws a scenario. Recorded seeds depend on the order of all draws in this file. */
 export function drawCredit(seed: number, random: SeededRandom): Scenario {
-  // In a quarter of the scenarios, nodes keep leaving and joining under a slow limit.
-  const hasTurnover = chance(random) < 0.25;
-  const isFaulty = !hasTurnover && chance(random) < 0.5;
-  const nodes = random.pick(hasTurnover ? [2, 3, 5] : [1, 2, 3, 5, 8, 12]);
-  const keys = random.pick(hasTurnover ? [10, 30] : [1, 1, 2, 5]);
-  const limits = hasTurnover ? [drawSlowLimit(random)] : nameTwins(drawLimits(random));
-  // A restarted node needs time to discover the others again.
-  const seconds = QUIET_S + random.pick(hasTurnover ? [50, 90] : [2, 5, 10]);
+  const kind = drawKind(random);
+  const nodes = random.pick(kind.nodes);
+  const keys = random.pick(kind.keys);
+  const limits = kind.drawLimits(random);
+  const seconds = QUIET_S + random.pick(kind.busySeconds);
+  const shape = { kind, nodes, keys, seconds };
 
   const hybrid = {
     limits,
     coordination: "hybrid",
     timeout: random.pick([5, 50, 50, 500]),
     onStoreFailure: random.pick(["allow", "deny", "local", "share"]),
-    maxOvershoot: random.pick(hasTurnover ? [0.5, 1] : [0.05, 0.25, 0.5, 1]),
+    maxOvershoot: random.pick(kind.maxOvershoot),
     minCredit: random.pick([0, 0, 5, 20]),
   } satisfies PolicyOptions;
 
   const perSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
   );
-  // The load is a multiple of what the tightest limit allows, within bounds in requests a second for each key.
-  const load = hasTurnover
-    ? { minRatio: 2, maxRatio: 6, minRate: 0.1, maxRate: 50 }
-    : { minRatio: 0.3, maxRatio: 30, minRate: 20, maxRate: 3_000 };
+  const { load } = kind;
   const wantedRate = perSecond * ratioBetween(random, load.minRatio, load.maxRatio);
   const rate = keys * Math.min(Math.max(wantedRate, load.minRate), load.maxRate);
 
@@ -61,32 +113,20 @@ export function drawCredit(seed: number, random: SeededRandom): Scenario {
     seed,
     duration: `${seconds}s`,
     nodes: { count: nodes, clockSkewMs: 3_600_000 },
-    network: drawNetwork(random, isFaulty),
+    network: drawNetwork(random, kind),
     traffic: [
       // A trickle from the start, while the nodes discover each other.
       { rate: 0.5, keys: { count: keys } },
-      ...drawTraffic(random, { rate, keys, nodes, seconds, hasTurnover }),
+      ...drawTraffic(random, shape, rate),
     ],
     configurations: { hybrid },
   };
-  return {
-    ...scenario,
-    faults: drawFaults(random, scenario, { nodes, seconds, hasTurnover, isFaulty }),
-  };
+  return { ...scenario, faults: drawFaults(random, scenario, shape) };
 }
 
 /** Draws each kind of fault at a rate of its own. */
-function drawFaults(
-  random: SeededRandom,
-  scenario: Scenario,
-  shape: {
-    readonly nodes: number;
-    readonly seconds: number;
-    readonly hasTurnover: boolean;
-    readonly isFaulty: boolean;
-  },
-): FaultOptions[] {
-  const { nodes, seconds, hasTurnover, isFaulty } = shape;
+function drawFaults(random: SeededRandom, scenario: Scenario, shape: Shape): FaultOptions[] {
+  const { kind, nodes, seconds } = shape;
   const faults: FaultOptions[] = [];
   const addFaults = (perSecond: number, draw: () => FaultOptions) => {
     for (let turn = 0; turn < perSecond * seconds; turn += 1) {
@@ -103,30 +143,23 @@ function drawFaults(
     nodes: [random.between(1, nodes)],
   });
 
-  // Nodes receive the number of nodes late.
-  const delaysPerSecond = hasTurnover ? random.pick([0, 0.1]) : 0;
-  addFaults(delaysPerSecond, () => ({
-    fault: "network",
-    at: random.below(seconds * 1_000),
-    for: 500,
-    latencyMs: random.between(100, 3_000),
-  }));
-
-  const crashesPerSecond = hasTurnover ? random.pick([0, 0.1, 0.3]) : 0;
-  addFaults(crashesPerSecond, () => ({
-    fault: "crash",
-    for: 1,
-    ...anyNode(),
-  }));
-
-  const anyFaultsPerSecond = isFaulty ? random.pick([0.2, 1, 3]) : 0;
-  addFaults(anyFaultsPerSecond, () => drawFault(random, seconds, nodes));
-
-  const restartsPerSecond = hasTurnover || chance(random) < 0.3 ? random.pick([0.1, 0.3]) : 0;
-  addFaults(restartsPerSecond, () => ({ fault: "restart", ...anyNode() }));
-
-  const reloadsPerSecond = random.pick([0, 0, 0, 0.1, hasTurnover ? 1 : 10]);
-  addFaults(reloadsPerSecond, () => ({ fault: "reload", ...anyNode() }));
+  if (kind.name === "turnover") {
+    // Nodes learn from the store how many they are. Slow replies let them act on an old number.
+    addFaults(random.pick([0, 0.1]), () => ({
+      fault: "network",
+      at: random.below(seconds * 1_000),
+      for: SLOW_NETWORK_MS,
+      latencyMs: random.between(100, 3_000),
+    }));
+    addFaults(random.pick([0, 0.1, 0.3]), () => ({ fault: "crash", for: CRASH_MS, ...anyNode() }));
+  }
+  if (kind.name === "faulty") {
+    addFaults(random.pick([0.2, 1, 3]), () => drawFault(random, seconds, nodes));
+  }
+  if (kind.name === "turnover" || chance(random) < 0.3) {
+    addFaults(random.pick([0.1, 0.3]), () => ({ fault: "restart", ...anyNode() }));
+  }
+  addFaults(random.pick(kind.reloadsPerSecond), () => ({ fault: "reload", ...anyNode() }));
   return faults;
 }
 
@@ -153,41 +186,33 @@ function drawLimits(random: SeededRandom): Limit[] {
   return chance(random) < 0.2 ? [first, random.pick(draws)()] : [first];
 }
 
-function drawNetwork(random: SeededRandom, isFaulty: boolean): NetworkOptions {
+function drawNetwork(random: SeededRandom, kind: Kind): NetworkOptions {
   const latencyMs = ratioBetween(random, 0.05, 3);
-  if (!isFaulty) return { latencyMs, jitterMs: latencyMs / 10 };
+  if (kind.name !== "faulty") return { latencyMs, jitterMs: latencyMs / 10 };
   const jitterMs = latencyMs * ratioBetween(random, 0.1, 10);
   return { latencyMs, jitterMs, loss: random.pick([0, 0, 0.01, 0.1]) };
 }
 
 /** Draws a load that comes and goes: up to four streams, each with a time and a cost of its own. */
-function drawTraffic(
-  random: SeededRandom,
-  load: {
-    readonly rate: number;
-    readonly keys: number;
-    readonly nodes: number;
-    readonly seconds: number;
-    readonly hasTurnover: boolean;
-  },
-): TrafficOptions[] {
-  const { rate, nodes, seconds, hasTurnover } = load;
+function drawTraffic(random: SeededRandom, shape: Shape, rate: number): TrafficOptions[] {
+  const { kind, nodes, keys, seconds } = shape;
   const distribution = random.pick(["even", "zipf"] as const);
-  // If the load is skewed, the first node gets about nine tenths of it.
-  const weights = Array.from({ length: nodes }, (_, node) => (node === 0 ? 9 * nodes : 1));
+  const weights = Array.from({ length: nodes }, (_, node) => (node === 0 ? SKEW * nodes : 1));
   const isSkewed = nodes > 1 && chance(random) < 0.3;
-  const costs = random.pick(hasTurnover ? [[1], [2], [5]] : [[1], [1], [1, 2, 5], [1, 3, 10, 40]]);
-  return costs.map((cost, index) => {
-    // The first stream lasts to the end. The others begin in the first nine tenths of the time.
-    const startMs = index === 0 ? 0 : random.below((seconds - QUIET_S) * 900);
-    const restMs = (seconds - QUIET_S) * 1_000 - startMs;
-    return {
-      rate: Math.max(rate / costs.length, 0.001),
-      keys: { count: load.keys, distribution },
-      cost,
-      ...(isSkewed ? { weights } : {}),
-      from: 1_000 * QUIET_S + startMs,
-      until: 1_000 * QUIET_S + startMs + (index === 0 ? restMs : random.between(100, restMs)),
-    };
-  });
+  const costs = random.pick(kind.costsOfStreams);
+  const wholeTime = { from: 1_000 * QUIET_S, until: 1_000 * seconds };
+
+  return costs.map((cost, index) => ({
+    rate: Math.max(rate / costs.length, 0.001),
+    keys: { count: keys, distribution },
+    cost,
+    ...(isSkewed ? { weights } : {}),
+    ...(index === 0 ? wholeTime : drawTimeWithin(random, wholeTime)),
+  }));
+}
+
+/** Draws a time that begins in the first nine tenths of another, and lasts at least 100 ms. */
+function drawTimeWithin(random: SeededRandom, whole: { from: number; until: number }) {
+  const from = whole.from + random.below(((whole.until - whole.from) * 9) / 10);
+  return { from, until: from + random.between(100, whole.until - from) };
 }

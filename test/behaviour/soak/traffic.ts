@@ -1,58 +1,28 @@
 // The traffic of the soak: a few callers send random calls through all frontends of all running nodes.
 //
-// In a visit, a caller picks a node and one kind of call, with its follow-ups such as a settlement. Units that it
-// takes from an audited key, or gives back, are booked in the current round. The auditor starts new rounds, and
-// compares the bookings of a finished one with the counts of the nodes.
+// In a visit, a caller picks a node and one kind of call, with its follow-ups such as a settlement. This file draws the
+// calls, and visit.ts sends and books them.
 
 import { randomUUID } from "node:crypto";
-import { isCounted, type Source } from "tidegate";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import type { ReadinessAnswer } from "../../../packages/server/src/node/reports/status-resources.ts";
-import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import type { Request } from "../combinations/draw-history.ts";
 import type { Frontend } from "../combinations/world.ts";
 import { monotonicMs } from "../faults/orders.ts";
 import { pass } from "../faults/run-fault.ts";
-import type { Booking } from "./accounts.ts";
 import { AUDITED, type Member, type Nodes, POSITIONS } from "./nodes.ts";
+import { Round, Visit } from "./visit.ts";
+
+export { Round };
 
 const CALLERS = 4;
 /** A caller's pause between two visits. */
 const PAUSE_MS = 25;
 const RESERVATION_TTL = "2000ms";
-/** Far above every timeout, so that only a call that hangs takes this long. */
-const HANG_MS = 30_000;
-/** The errors of calls that need the store while it is unreachable. */
-const STORE_ERRORS = /STORE_UNAVAILABLE|"status":503|^503 |store could not decide/;
-
-/** The keys of one round, and the calls that they got. */
-export class Round {
-  /** Keys that never run out. Rounds alternate between two sets, so that one is at rest during its audit. */
-  readonly sumKeys: readonly string[];
-  /** A key with a small limit, which is new in each round and runs out. */
-  readonly smallKey: string;
-  /** By "policy key". */
-  readonly bookings = new Map<string, Booking[]>();
-  /** The duration of the slowest call, apart from those to a node that was ending. */
-  slowestMs = 0;
-  /** The callers that are in the middle of their calls. */
-  busy = 0;
-  /** The visits that have ended. */
-  finished = 0;
-  /** The time of the last request that was surely allowed, by "policy position". */
-  readonly allowedMs = new Map<string, number>();
-  /** The time of the last request that was allowed on credit, by position. */
-  readonly creditMs = new Map<number, number>();
-
-  constructor(number: number) {
-    this.sumKeys = [0, 1, 2].map((index) => `sum:${number % 2}:${index}`);
-    this.smallKey = `small:${number}`;
-  }
-}
-
-type Verdict = { readonly allowed: boolean; readonly source?: Source | undefined };
-/** The calls of one caller between two pauses. */
-type Visit = { readonly round: Round; readonly member: Member } & Pick<Booking, "knowsUntilMs">;
+/** The frontends whose answer does not show whether a refund has failed. */
+const BLIND_TO_REFUNDS = /Envoy|THROTTLE/;
+/** The frontend whose requests bring their own limits. */
+const THROTTLE_FRONTEND = "CL.THROTTLE";
 
 /** 1.1 gossip intervals, which the bounds add to the lag that a node reports. */
 const LAG_MARGIN_MS = 110;
@@ -65,15 +35,6 @@ async function readKnowsUntilMs({ process }: Member): Promise<number | undefined
     .catch(() => undefined);
   if (gossip?.reachable !== POSITIONS.length) return undefined;
   return askedMs - gossip.lagMs - LAG_MARGIN_MS;
-}
-
-function outcomeOf(answer: Verdict | undefined): Booking["outcome"] {
-  if (!answer) return "unknown";
-  // The answer to a proxy has no source. The audited policies deny if Redis fails, so such a denial may hide a call
-  // that was counted. Only an allowed request is sure then.
-  const isSure = answer.source ? isCounted({ source: answer.source }) : answer.allowed;
-  if (!isSure) return "unknown";
-  return answer.allowed ? "done" : "denied";
 }
 
 export class Traffic {
@@ -113,8 +74,9 @@ export class Traffic {
     while (!this.#isStopped) {
       const { round } = this;
       const member = this.#random.pick(this.#nodes.running);
+      const visit = new Visit({ nodes: this.#nodes, member, round, log: this });
       round.busy += 1;
-      await this.#random.pick(kinds).call(this, { round, member });
+      await this.#random.pick(kinds).call(this, visit);
       round.busy -= 1;
       round.finished += 1;
       await pass(PAUSE_MS);
@@ -130,29 +92,32 @@ export class Traffic {
     const frontend = this.#drawFrontend(visit, "check", requests, id);
     const check = () => frontend.check!(requests.length > 1 ? requests : requests[0]!, { id });
 
-    const answer = await this.#take(visit, frontend, requests, check);
+    const answer = await visit.take(frontend, requests, check);
     if (!answer) return;
 
-    if (id !== undefined) await this.#send(visit, frontend, check);
+    if (id !== undefined) await visit.send(frontend, check);
     else if (this.#oneIn(8)) await this.#refund(visit, requests[0]!);
   }
 
   async #refund(visit: Visit, request: Request): Promise<void> {
-    // Envoy's answer does not show whether a refund has failed.
-    const frontends = visit.member.frontends.filter(({ name }) => !/Envoy|THROTTLE/.test(name));
-    const frontend = this.#random.pick(frontends.filter(({ refund }) => refund));
-    const { answer, times } = await this.#send(visit, frontend, () => frontend.refund!(request));
-    this.#book(visit, request, -Number(request.cost), times, answer ? "done" : "unknown");
+    const frontends = visit.member.frontends.filter(
+      ({ name, refund }) => refund && !BLIND_TO_REFUNDS.test(name),
+    );
+    const frontend = this.#random.pick(frontends);
+    const { answer, times } = await visit.send(frontend, () => frontend.refund!(request));
+    visit.book(request, {
+      units: -Number(request.cost),
+      ...times,
+      outcome: answer ? "done" : "unknown",
+    });
   }
 
   /** A check of the key that runs out. */
   async #exhaust(visit: Visit): Promise<void> {
     const request = { ...this.#drawRequest(visit), key: visit.round.smallKey };
     const frontend = this.#drawFrontend(visit, "check", [request]);
-    const knowsUntilMs = this.#nodes.store ? undefined : await readKnowsUntilMs(visit.member);
-    await this.#take({ ...visit, knowsUntilMs }, frontend, [request], () =>
-      frontend.check!(request, {}),
-    );
+    if (!this.#nodes.store) visit.knowsUntilMs = await readKnowsUntilMs(visit.member);
+    await visit.take(frontend, [request], () => frontend.check!(request, {}));
   }
 
   /** One key gets far more requests than its bucket allows. The other stays far below it, and must not be denied. */
@@ -162,9 +127,7 @@ export class Traffic {
       const request = { policy: "credit", key, cost: this.#random.between(1, 3) };
       const frontend = this.#drawFrontend(visit, "check", [request]);
       const sentMs = monotonicMs();
-      const answer = await this.#take(visit, frontend, [request], () =>
-        frontend.check!(request, {}),
-      );
+      const answer = await visit.take(frontend, [request], () => frontend.check!(request, {}));
       if (answer?.source === "credit") round.creditMs.set(member.position, sentMs);
     }
   }
@@ -174,31 +137,31 @@ export class Traffic {
     const request = this.#drawRequest(visit);
     const frontend = this.#drawFrontend(visit, "reserve", [request]);
     const reserve = () => frontend.reserve!(request, { ttl: RESERVATION_TTL });
-    const reservation = await this.#take(visit, frontend, [request], reserve);
+    const reservation = await visit.take(frontend, [request], reserve);
     if (!reservation) return;
 
     const held = { id: reservation.id, ttlMs: reservation.ttlMs, requests: [request] };
     if (this.#oneIn(4)) {
-      await this.#send(visit, frontend, () => frontend.extend!(held));
+      await visit.send(frontend, () => frontend.extend!(held));
     }
 
     const used = this.#random.below(6);
-    const { answer, times } = await this.#send(visit, frontend, () => frontend.settle!(held, used));
+    const { answer, times } = await visit.send(frontend, () => frontend.settle!(held, used));
     const outcome = answer?.settled ? "done" : "unknown";
-    this.#book(visit, request, used - Number(request.cost), times, outcome);
+    visit.book(request, { units: used - Number(request.cost), ...times, outcome });
   }
 
   async #peek(visit: Visit): Promise<void> {
     const { cost: _, ...request } = this.#drawRequest(visit);
     const call = this.#random.pick(["peek", "usage"] as const);
     const frontend = this.#drawFrontend(visit, call, [request]);
-    await this.#send<unknown>(visit, frontend, () => frontend[call]!(request));
+    await visit.send<unknown>(frontend, () => frontend[call]!(request));
   }
 
   /** Keys that never return, and permits that are never released. */
   async #useFreshKeys(visit: Visit): Promise<void> {
     const requestOf = (policy: string) => ({ policy, key: randomUUID(), cost: 1 });
-    const throttle = visit.member.frontends.find(({ name }) => name === "CL.THROTTLE");
+    const throttle = visit.member.frontends.find(({ name }) => name === THROTTLE_FRONTEND);
     const kinds = ["permit", "visitors", "visitors"];
     if (this.#nodes.store && throttle) kinds.push("throttle");
 
@@ -206,14 +169,14 @@ export class Traffic {
     if (kind === "permit") {
       const request = requestOf("jobs");
       const frontend = this.#drawFrontend(visit, "reserve", [request]);
-      await this.#send(visit, frontend, () => frontend.reserve!(request, { ttl: RESERVATION_TTL }));
+      await visit.send(frontend, () => frontend.reserve!(request, { ttl: RESERVATION_TTL }));
     } else if (kind === "throttle" && throttle) {
       const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "5/1s" }] as const;
-      await this.#send(visit, throttle, () => throttle.check!({ ...requestOf("api"), limits }, {}));
+      await visit.send(throttle, () => throttle.check!({ ...requestOf("api"), limits }, {}));
     } else {
       const requests = Array.from({ length: 4 }, () => requestOf("visitors"));
       const frontend = this.#drawFrontend(visit, "check", requests);
-      await this.#send(visit, frontend, () => frontend.check!(requests, {}));
+      await visit.send(frontend, () => frontend.check!(requests, {}));
     }
   }
 
@@ -239,68 +202,5 @@ export class Traffic {
   ): Frontend {
     const fits = (frontend: Frontend) => call in frontend && (frontend.can?.(requests, id) ?? true);
     return this.#random.pick(member.frontends.filter(fits));
-  }
-
-  /** Sends a call that takes units, and books them. Returns the answer if they were allowed. */
-  async #take<Result extends Verdict>(
-    visit: Visit,
-    frontend: Frontend,
-    requests: readonly Request[],
-    call: () => Promise<Result>,
-  ): Promise<Result | undefined> {
-    const { answer, times } = await this.#send(visit, frontend, call);
-    const outcome = outcomeOf(answer);
-    for (const request of requests) {
-      this.#book(visit, request, Number(request.cost), times, outcome);
-    }
-
-    const hasRoom = requests[0]!.key !== visit.round.smallKey;
-    if (outcome === "denied" && hasRoom) {
-      this.problems.push(`${frontend.name} denied a key with room: ${JSON.stringify(answer)}`);
-    }
-    return outcome === "done" ? answer : undefined;
-  }
-
-  /** Sends a call and times it. If it fails, there is no answer; a failure that no fault explains is a problem. */
-  async #send<Result>({ round, member }: Visit, frontend: Frontend, call: () => Promise<Result>) {
-    this.calls.set(frontend.name, (this.calls.get(frontend.name) ?? 0) + 1);
-    const sentMs = monotonicMs();
-
-    // The call ends with its answer, when it hangs, or when its node ends and rejects all calls in flight.
-    const { promise, resolve, reject } = Promise.withResolvers<Result>();
-    const cancel = systemTimer.after(HANG_MS, () => reject(new Error("the call hangs")));
-    member.inFlight.add(reject);
-    const isStillRunning = this.#nodes.at(member.position) === member;
-    if (isStillRunning) call().then(resolve, reject);
-    else reject(new Error("the service has ended"));
-
-    const answer = await promise.catch((error) => {
-      const text = `${error.message} ${error.code}`;
-      const isExplained = member.isEnding || (this.#nodes.store && STORE_ERRORS.test(text));
-      if (!isExplained) {
-        this.problems.push(`${frontend.name} of node ${member.position} failed: ${text}`);
-      }
-      return undefined;
-    });
-
-    cancel();
-    member.inFlight.delete(reject);
-    const endedMs = monotonicMs();
-    if (!member.isEnding) round.slowestMs = Math.max(round.slowestMs, endedMs - sentMs);
-    return { answer, times: { sentMs, endedMs } };
-  }
-
-  /** Records the units that a call has taken, or given back if they are negative. */
-  #book(
-    { round, member: { position }, knowsUntilMs }: Visit,
-    { policy, key }: Request,
-    units: number,
-    times: Pick<Booking, "sentMs" | "endedMs">,
-    outcome: Booking["outcome"],
-  ): void {
-    const name = `${policy} ${key}`;
-    if (outcome === "done") round.allowedMs.set(`${policy} ${position}`, times.sentMs);
-    if (!round.bookings.has(name)) round.bookings.set(name, []);
-    round.bookings.get(name)!.push({ units, position, ...times, knowsUntilMs, outcome });
   }
 }

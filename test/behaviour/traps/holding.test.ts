@@ -5,14 +5,21 @@
 // in two "worlds", in memory and on a real Redis, on a clock that only `world.pass()` moves.
 
 import assert from "node:assert/strict";
-import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError } from "tidegate";
+import {
+  concurrency,
+  createLimiter,
+  fixedWindow,
+  type Limiter,
+  type Settlement,
+  TidegateError,
+} from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { patient, unhurried } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
-import { test } from "vitest";
+import { test, vi } from "vitest";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
@@ -31,70 +38,78 @@ const rejectIfPending = ({ pending }: Settlement) => {
   if (pending) throw new TidegateError("STORE_UNAVAILABLE", "the settlement is pending");
 };
 
-test("trap 14: while Redis hangs, calls for units and permits end by themselves and can be retried", {
-  skip: withoutRedis,
-  timeout: 60_000,
-}, async (context) => {
-  // Only the calls to the stopped server may time out.
-  const restoreTimeouts = extendTimeouts();
-  context.onTestFinished(restoreTimeouts);
-  const server = await startRedis();
-  const limiter = createLimiter({
-    store: wrapStore(bareStore(protocolOf(redisStore({ url: server.url })))),
+/** Opens a limiter without a failure policy, so that the errors of the store reach the caller. */
+function openBareLimiter({ url }: RedisServer): Limiter {
+  return createLimiter({
+    store: wrapStore(bareStore(protocolOf(redisStore({ url })))),
     policies: patient({
       api: { limits: [fixedWindow({ limit: 100, window: "36500d" })], idTtl: "1h" },
       job: { limits: [concurrency({ limit: 5, ttl: "1h" })] },
     }),
   });
+}
 
-  try {
-    const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1h" });
-    const [extendedPermit, releasedPermit] = await Promise.all([
-      limiter.reserve(job),
-      limiter.reserve(job),
-    ]);
-    let jobsRun = 0;
-    const calls = {
-      reserve: () => limiter.reserve({ ...request, cost: 3 }, { id: "r", ttl: "1h" }),
-      settle: () => limiter.settle(reservation, 4).then(rejectIfPending),
-      refund: () => limiter.refund({ ...request, cost: 0 }, { id: "b" }),
-      acquire: () => limiter.reserve(job, { id: "p" }),
-      extend: () => limiter.extend(extendedPermit),
-      release: () => limiter.settle(releasedPermit).then(rejectIfPending),
-      schedule: () => limiter.schedule(job, async () => (jobsRun += 1), { retry: false }),
-    };
+/** Takes a reservation and two permits. Returns them, and one call of each kind that can be repeated safely. */
+async function prepareCalls(limiter: Limiter) {
+  const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1h" });
+  const [extendedPermit, releasedPermit] = await Promise.all([
+    limiter.reserve(job),
+    limiter.reserve(job),
+  ]);
+  const work = vi.fn(async () => {});
+  const calls = {
+    reserve: () => limiter.reserve({ ...request, cost: 3 }, { id: "r", ttl: "1h" }),
+    settle: () => limiter.settle(reservation, 4).then(rejectIfPending),
+    refund: () => limiter.refund({ ...request, cost: 0 }, { id: "b" }),
+    acquire: () => limiter.reserve(job, { id: "p" }),
+    extend: () => limiter.extend(extendedPermit),
+    release: () => limiter.settle(releasedPermit).then(rejectIfPending),
+    schedule: () => limiter.schedule(job, work, { retry: false }),
+  };
+  return { reservation, extendedPermit, releasedPermit, work, calls };
+}
 
-    restoreTimeouts();
-    process.kill(server.pid, "SIGSTOP");
-    // The first round meets the hanging connection, and the second has none. Redis resumes only after both.
-    for (let time = 0; time < 2; time += 1) {
-      for (const [name, result] of Object.entries(await endingsOf(calls))) {
-        assert.deepEqual(result, { code: "STORE_UNAVAILABLE", transient: true }, name);
-      }
-    }
-    assert.equal(jobsRun, 0, "no work runs without a permit");
+async function assertAllFail(calls: Readonly<Record<string, () => Promise<unknown>>>) {
+  for (const [name, result] of Object.entries(await endingsOf(calls))) {
+    assert.deepEqual(result, { code: "STORE_UNAVAILABLE", transient: true }, name);
+  }
+}
 
-    process.kill(server.pid, "SIGCONT");
-    for (const call of Object.values(calls)) await eventually<unknown>(call);
-    extendTimeouts();
+/** Redis may still run the calls of closed connections. It is done when only the limiter and the test are connected. */
+async function untilOldCallsHaveRun({ client }: RedisServer): Promise<void> {
+  await eventually(async () => assert.match(await client.info("clients"), /connected_clients:2\r/));
+}
 
-    // Redis may still run the calls of the old connections, which changes nothing under the same ids. It is done when
-    // only the limiter and this test are connected.
-    await eventually(async () => {
-      assert.match(await server.client.info("clients"), /connected_clients:2\r/);
-    });
+test("trap 14: while Redis hangs, calls for units and permits end by themselves and can be retried", {
+  skip: withoutRedis,
+  timeout: 60_000,
+}, async (context) => {
+  const server = await startRedis();
+  context.onTestFinished(() => server.stop());
+  const limiter = await unhurried(async () => openBareLimiter(server));
+  context.onTestFinished(() => limiter.close());
+  const { reservation, extendedPermit, releasedPermit, work, calls } = await unhurried(() =>
+    prepareCalls(limiter),
+  );
 
+  process.kill(server.pid, "SIGSTOP");
+  await assertAllFail(calls); // On the hanging connection.
+  await assertAllFail(calls); // Without a connection.
+  assert.equal(work.mock.calls.length, 0, "no work runs without a permit");
+
+  process.kill(server.pid, "SIGCONT");
+  for (const call of Object.values(calls)) await eventually<unknown>(call);
+
+  await unhurried(async () => {
+    await untilOldCallsHaveRun(server);
     const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
     assert.equal(await left(), 100 - 4 - 3, "the settlement and the new reservation");
     assert.equal((await limiter.settle(reservation, 0)).settled, true);
     assert.equal(await left(), 100 - 4 - 3, "it was settled once");
-    assert.equal(jobsRun, 1);
+    assert.equal(work.mock.calls.length, 1);
     assert.equal(await limiter.extend(extendedPermit), true);
     assert.equal((await limiter.settle(releasedPermit)).settled, false, "it is released already");
-  } finally {
-    await limiter.close();
-    await server.stop();
-  }
+  });
 });
 
 /** Makes all calls at once, and returns the result of each. */
@@ -195,53 +210,68 @@ inEveryWorld("holding", (world) => {
   });
 });
 
-const CLOCK_STEPS_MS = [-5_000, -HOUR_MS, 5_000, 61_000];
+const CLOCK_STEPS_MS = { back5s: -5_000, back1h: -HOUR_MS, on5s: 5_000, on61s: 61_000 };
+type ClockStep = keyof typeof CLOCK_STEPS_MS;
 
-/**
- * Of 10 units, 6 are reserved. The clock then steps, and 4 are given back, by a settlement or by a refund. Each list
- * has the units left for each of CLOCK_STEPS_MS. Without a step, that would be 8.
- */
-const LEFT_AFTER_STEPS = [
+interface SteppedCase {
+  readonly name: string;
+  readonly limit: number;
+  readonly inUse: Record<ClockStep, number>;
+  /** Where a refund leaves other units in use than a settlement. */
+  readonly inUseAfterRefund?: Partial<Record<ClockStep, number>>;
+}
+
+/** 6 units are reserved, the clock steps, and 4 are given back. Without a step, 2 would be in use. */
+const STEPPED_CASES: readonly SteppedCase[] = [
   // A token takes 6 s, so 5 s back cost one. A long step back empties the bucket, and leaves only the 4.
-  { name: "token-bucket", bySettling: [7, 4, 8, 10], byRefund: [7, 4, 8, 10] },
-  { name: "fixed-window", bySettling: [8, 8, 8, 10], byRefund: [8, 8, 8, 10] },
-  { name: "sliding-window", bySettling: [8, 8, 8, 9], byRefund: [8, 8, 8, 9] },
-  // After the step all entries carry the clock's new time, so those of the reservation cannot be identified.
-  { name: "sliding-log", bySettling: [8, 4, 8, 10], byRefund: [8, 8, 8, 10] },
-  // A slot in a queue is not given back, so each result but the last is 4 below that of the token bucket.
-  { name: "leaky-bucket", bySettling: [3, 0, 4, 10], byRefund: [3, 0, 4, 10] },
-  { name: "calendar-window", bySettling: [8, 8, 8, 8], byRefund: [8, 8, 8, 8] },
+  { name: "token-bucket", limit: 10, inUse: { back5s: 3, back1h: 6, on5s: 2, on61s: 0 } },
+  { name: "fixed-window", limit: 10, inUse: { back5s: 2, back1h: 2, on5s: 2, on61s: 0 } },
+  // A sliding window of up to 20 units would be kept as a log.
+  { name: "sliding-window", limit: 30, inUse: { back5s: 2, back1h: 2, on5s: 2, on61s: 1 } },
+  // After a long step back all entries carry the clock's new time, so those of the reservation cannot be identified.
+  {
+    name: "sliding-log",
+    limit: 10,
+    inUse: { back5s: 2, back1h: 6, on5s: 2, on61s: 0 },
+    inUseAfterRefund: { back1h: 2 },
+  },
+  // A slot in a queue is not given back, so each result but the last is 4 above that of the token bucket.
+  { name: "leaky-bucket", limit: 10, inUse: { back5s: 7, back1h: 10, on5s: 6, on61s: 0 } },
+  { name: "calendar-window", limit: 10, inUse: { back5s: 2, back1h: 2, on5s: 2, on61s: 2 } },
 ];
 
 inEveryWorld("holding over a stepped clock", (world) => {
-  for (const { name, bySettling, byRefund } of LEFT_AFTER_STEPS) {
+  /** Returns the units in use afterwards, and leaves the clock as it was. */
+  async function giveBackAfterStep(
+    { name, limit }: SteppedCase,
+    step: ClockStep,
+    by: "settlement" | "refund",
+  ) {
+    const { limitOf } = ALGORITHMS.find((algorithm) => algorithm.name === name)!;
+    const limiter = world.open({ api: { limits: [limitOf(limit)] } });
+    await world.pass(30_000);
+    const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "10m" });
+
+    await world.pass(CLOCK_STEPS_MS[step]);
+    const { remaining } =
+      by === "settlement"
+        ? await limiter.settle(reservation, 2)
+        : await limiter.refund({ ...request, cost: 4 });
+    assert.equal((await limiter.check({ ...request, cost: remaining + 1 })).allowed, false);
+
+    await world.pass(-CLOCK_STEPS_MS[step] - 30_000);
+    return limit - remaining;
+  }
+
+  for (const steppedCase of STEPPED_CASES) {
+    const { name, inUse, inUseAfterRefund } = steppedCase;
     test(`trap 15: a clock step between taking and giving back fills no limit above its maximum: ${name}`, async () => {
-      const { limitOf } = ALGORITHMS.find((algorithm) => algorithm.name === name)!;
-      // A sliding window of up to 20 units is kept as a log. So it gets 20 more, which the result leaves out.
-      const extraUnits = name === "sliding-window" ? 20 : 0;
+      for (const step of Object.keys(CLOCK_STEPS_MS) as ClockStep[]) {
+        const afterSettlement = await giveBackAfterStep(steppedCase, step, "settlement");
+        const afterRefund = await giveBackAfterStep(steppedCase, step, "refund");
 
-      for (const [index, stepMs] of CLOCK_STEPS_MS.entries()) {
-        for (const isSettled of [true, false]) {
-          const limiter = world.open({ api: { limits: [limitOf(10 + extraUnits)] } });
-          await world.pass(30_000);
-          const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "10m" });
-
-          await world.pass(stepMs);
-          const { remaining } = isSettled
-            ? await limiter.settle(reservation, 2)
-            : await limiter.refund({ ...request, cost: 4 });
-
-          const expected = isSettled ? bySettling : byRefund;
-          assert.equal(
-            remaining - extraUnits,
-            expected[index],
-            `${isSettled ? "settled" : "refunded"} after ${stepMs} ms`,
-          );
-          assert.equal((await limiter.check({ ...request, cost: remaining + 1 })).allowed, false);
-
-          // The next case starts at the same instant.
-          await world.pass(-stepMs - 30_000);
-        }
+        assert.equal(afterSettlement, inUse[step], `settled, ${step}`);
+        assert.equal(afterRefund, inUseAfterRefund?.[step] ?? inUse[step], `refunded, ${step}`);
       }
     });
   }

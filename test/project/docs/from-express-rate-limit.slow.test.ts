@@ -62,46 +62,55 @@ async function serve(t: TestContext, middleware: RequestHandler) {
 
 type Get = Awaited<ReturnType<typeof serve>>;
 
+function serveOurs(t: TestContext, options: TidegateOptions = {}) {
+  return serve(t, rateLimit({ limiter: limiterOf([twoAMinute]), policy: "api", ...options }));
+}
+
 /** Serves express-rate-limit and Tidegate, in that order, each with its options. */
 function serveBoth(
   t: TestContext,
   theirOptions: Partial<Options> = {},
   ourOptions: TidegateOptions = {},
 ) {
-  const ours = rateLimit({ limiter: limiterOf([twoAMinute]), policy: "api", ...ourOptions });
   return Promise.all([
     serve(t, expressRateLimit({ ...TWO_A_MINUTE, ...theirOptions })),
-    serve(t, ours),
+    serveOurs(t, ourOptions),
   ]);
 }
 
 /** A request, given by the status that it asks for, and perhaps by the address of its client. */
 type Ask = number | { status: number; from: string };
 
-/** Sends the same requests to each application, and returns the statuses of each. */
-function statusesOf(apps: readonly Get[], requests: Ask[]) {
-  const statusOf = async (get: Get, ask: Ask) => {
+/** Sends requests one after the other, and returns the statuses of their answers. */
+function send(get: Get, requests: readonly Ask[]): Promise<number[]> {
+  return inTurn(requests, async (ask) => {
     const response = await (typeof ask === "number" ? get(ask) : get(ask.status, ask.from));
     return response.status;
-  };
-  return inTurn(apps, (get) => inTurn(requests, (ask) => statusOf(get, ask)));
+  });
 }
+
+const sendPlain = (get: Get, { times }: { times: number }) => send(get, Array(times).fill(200));
 
 async function assertBoth(apps: readonly Get[], requests: Ask[], expected: number[]) {
-  assert.deepEqual(await statusesOf(apps, requests), [expected, expected]);
+  for (const app of apps) assert.deepEqual(await send(app, requests), expected);
 }
 
-test("the two middlewares of the page answer as with their own stores, although Redis is down", async (t) => {
+/** Compiles the page's first block into a function, which takes its imports and returns its two middlewares. */
+function compilePage(redisPort: number) {
   const { code } = codeBlocks("docs/coming-from/express-rate-limit.md")[0]!;
   const body = stripTypeScriptTypes(code)
     .replaceAll(/^import .*/gm, "")
-    .replace("6379", `${await freePort()}`);
-  const pageMiddlewares = new Function(
+    .replace("6379", `${redisPort}`);
+  return new Function(
     "rateLimit",
     "redisStore",
     "expressRateLimitStore",
     `${body}; return [api, login];`,
   );
+}
+
+test("the two middlewares of the page answer as with their own stores, although Redis is down", async (t) => {
+  const pageMiddlewares = compilePage(await freePort());
   const dropIn: typeof expressRateLimitStore = (options) => {
     const store = expressRateLimitStore(options);
     t.onTestFinished(store.shutdown);
@@ -140,17 +149,25 @@ test("with the drop-in store, a window starts with the first request of a client
 row("`windowMs`, `limit`", async (t) => {
   const pass = fakeDate();
   const limiter = limiterOf([slidingWindow({ limit: 2, window: "1m" })]);
-  const apps = [...(await serveBoth(t)), await serve(t, rateLimit({ limiter, policy: "api" }))];
-  assert.deepEqual(await statusesOf(apps, [200, 200, 200]), Array(3).fill([200, 200, 429]));
+  const [original, fixed] = await serveBoth(t);
+  const sliding = await serve(t, rateLimit({ limiter, policy: "api" }));
+  for (const app of [original, fixed, sliding]) {
+    assert.deepEqual(await sendPlain(app, { times: 3 }), [200, 200, 429]);
+  }
 
-  // Only the fixed window, the second of the three, starts anew at the full minute.
   pass(TO_FULL_MINUTE_MS);
-  assert.deepEqual(await statusesOf(apps, [200]), [[429], [200], [429]]);
+  assert.deepEqual(await sendPlain(original, { times: 1 }), [429]);
+  assert.deepEqual(
+    await sendPlain(fixed, { times: 1 }),
+    [200],
+    "it starts anew at the full minute",
+  );
+  assert.deepEqual(await sendPlain(sliding, { times: 1 }), [429]);
 
   pass(30_000);
-  const [ofOriginal, , ofSlidingWindow] = await statusesOf(apps, [200, 200]);
-  assert.deepEqual(ofOriginal, [200, 200]);
-  assert.deepEqual(ofSlidingWindow, [200, 200]);
+  assert.deepEqual(await sendPlain(original, { times: 2 }), [200, 200]);
+  await sendPlain(fixed, { times: 2 });
+  assert.deepEqual(await sendPlain(sliding, { times: 2 }), [200, 200]);
 });
 
 row("`limit` as a function", async (t) => {
@@ -226,12 +243,19 @@ row("`skipSuccessfulRequests`", async (t) => {
 row("`handler`, `message`, `statusCode`", async (t) => {
   fakeDate();
   const onDenied = (_req: Request, res: Response) => res.status(503).send("later");
-  const custom = await serveBoth(t, { statusCode: 503, message: "later" }, { onDenied });
-  const answers = await inTurn([...custom, ...(await serveBoth(t))], async (get) => {
-    const response = (await inTurn([200, 200, 200], get))[2]!;
-    return `${response.status} ${await response.text()}`.slice(0, 12);
-  });
-  assert.deepEqual(answers, ["503 later", "503 later", "429 Too many", '429 {"type":']);
+  const readDenial = async (get: Get) => {
+    await sendPlain(get, { times: 2 });
+    const response = await get();
+    return `${response.status} ${await response.text()}`;
+  };
+
+  for (const app of await serveBoth(t, { statusCode: 503, message: "later" }, { onDenied })) {
+    assert.equal(await readDenial(app), "503 later");
+  }
+
+  const [theirDefault, ourDefault] = await serveBoth(t);
+  assert.match(await readDenial(theirDefault), /^429 Too many/);
+  assert.match(await readDenial(ourDefault), /^429 \{"type":/);
 });
 
 row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
@@ -240,11 +264,12 @@ row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
   const apps = await serveBoth(t, { standardHeaders: "draft-8", identifier: "basic" }, { limiter });
   const [theirs, ours] = await inTurn(apps, async (get) => {
     const { headers } = await get();
-    const [state, policy] = ["ratelimit", "ratelimit-policy"].map((name) =>
-      parseList(headers.get(name)!),
-    );
+    const state = parseList(headers.get("ratelimit")!);
+    const policy = parseList(headers.get("ratelimit-policy")!);
     // Only express-rate-limit adds the partition key, `pk`. Remove it, and compare the rest.
-    return { state, policy, hadKey: policy![0]![1].delete("pk") };
+    const [, parameters] = policy[0]!;
+    const hadKey = parameters.delete("pk");
+    return { state, policy, hadKey };
   });
   assert.deepEqual(theirs, { ...ours, hadKey: true });
   assert.equal(ours!.hadKey, false);
@@ -267,21 +292,22 @@ row('`standardHeaders: true`, `"draft-7"`', async (t) => {
 
 row("`legacyHeaders`, on by default", async (t) => {
   stopDateAtFullMinute();
-  const apps = [
-    ...(await serveBoth(t, {}, { legacyHeaders: "unix-time" })),
-    (await serveBoth(t, {}, { legacyHeaders: true }))[1],
-    (await serveBoth(t))[1],
-  ];
-  const fields = await inTurn(apps, async (get) => {
+  const readFields = async (get: Get) => {
     const { headers } = await get();
     const field = (name: string) => headers.get(`x-ratelimit-${name}`);
     return { limit: field("limit"), remaining: field("remaining"), reset: field("reset") };
-  });
+  };
 
   const inUnixTime = { limit: "2", remaining: "1", reset: `${Date.now() / 1_000 + 60}` };
-  const inSeconds = { limit: "2", remaining: "1", reset: "60" };
-  const absent = { limit: null, remaining: null, reset: null };
-  assert.deepEqual(fields, [inUnixTime, inUnixTime, inSeconds, absent]);
+  for (const app of await serveBoth(t, {}, { legacyHeaders: "unix-time" })) {
+    assert.deepEqual(await readFields(app), inUnixTime);
+  }
+
+  const inSeconds = await serveOurs(t, { legacyHeaders: true });
+  assert.deepEqual(await readFields(inSeconds), { limit: "2", remaining: "1", reset: "60" });
+
+  const byDefault = await serveOurs(t);
+  assert.deepEqual(await readFields(byDefault), { limit: null, remaining: null, reset: null });
 });
 
 row("`store`", async (t) => {
@@ -290,10 +316,12 @@ row("`store`", async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
   const limits = [{ ...twoAMinute, window: "36500d" }];
-  const apps = await inTurn([0, 1], () =>
-    serve(t, rateLimit({ limiter: sharedLimiterOf(t, redis.url, { limits }), policy: "api" })),
-  );
-  assert.deepEqual((await statusesOf(apps, [200, 200])).flat(), [200, 200, 429, 429]);
+  const serveOnRedis = () => serveOurs(t, { limiter: sharedLimiterOf(t, redis.url, { limits }) });
+  const firstNode = await serveOnRedis();
+  const secondNode = await serveOnRedis();
+
+  assert.deepEqual(await sendPlain(firstNode, { times: 2 }), [200, 200]);
+  assert.deepEqual(await sendPlain(secondNode, { times: 2 }), [429, 429]);
 });
 
 row("`passOnStoreError`", async (t) => {
@@ -306,11 +334,20 @@ row("`passOnStoreError`", async (t) => {
   });
   const shared = (options: object): Limiter =>
     sharedLimiterOf(t, url, { limits: [twoAMinute], ...options });
-  const apps = [
-    ...(await serveBoth(t, { store: failing() }, { limiter: shared({ onStoreFailure: "deny" }) })),
-    ...(await serveBoth(t, { store: failing(), passOnStoreError: true }, { limiter: shared({}) })),
-  ];
-  assert.deepEqual((await statusesOf(apps, [200])).flat(), [500, 503, 200, 200]);
+  const [theirsClosed, oursClosed] = await serveBoth(
+    t,
+    { store: failing() },
+    { limiter: shared({ onStoreFailure: "deny" }) },
+  );
+  const open = await serveBoth(
+    t,
+    { store: failing(), passOnStoreError: true },
+    { limiter: shared({}) },
+  );
+
+  assert.equal((await theirsClosed()).status, 500);
+  assert.equal((await oursClosed()).status, 503);
+  await assertBoth(open, [200], [200]);
 });
 
 row("`validate`", async (t) => {
@@ -320,8 +357,10 @@ row("`validate`", async (t) => {
   const untrusting = (middleware: RequestHandler) =>
     express().set("trust proxy", false).use(middleware);
   const ours = rateLimit({ limiter: limiterOf([twoAMinute]), policy: "api", onWarning });
-  for (const middleware of [expressRateLimit(TWO_A_MINUTE), ours])
-    await (await serve(t, untrusting(middleware)))();
+  for (const middleware of [expressRateLimit(TWO_A_MINUTE), ours]) {
+    const get = await serve(t, untrusting(middleware));
+    await get();
+  }
   assert.deepEqual(codes, ["ERR_ERL_UNEXPECTED_X_FORWARDED_FOR", "TIDEGATE_FORWARDED_FOR_IGNORED"]);
 });
 

@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
@@ -16,6 +16,7 @@ import type { Terminal } from "tidegate-test-support/terminal";
 import { test } from "vitest";
 import { POLICIES } from "../../../packages/server/test/config/support.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
+import { listedPaths } from "./listed-paths.ts";
 
 const LOGIN = `curl -s localhost:8080/v1/check -H content-type:application/json -d '{"policy":"login","key":"ada"}'`;
 const GRPC_PORT = "8081";
@@ -107,40 +108,29 @@ test(
 
 test("a wrong configuration gives the errors of the page", () =>
   followPage("docs/configuration.md", async (terminal, block) => {
-    // Make the page's mistakes: a fractional size, a rate without a period, and a misspelt store.
-    const policies = block("policies:").replace("100", "1.5").replace("10/s", "10");
-    await terminal.write("tidegate.yaml", `\nstore: memroy\n${policies}`);
+    const wrongPolicies = block("policies:")
+      .replace("capacity: 100", "capacity: 1.5")
+      .replace("refill: 10/s", "refill: 10");
+    // The page's errors have line numbers, by which the store is in line 2.
+    await terminal.write("tidegate.yaml", ["", "store: memroy", wrongPolicies].join("\n"));
 
     const output = await terminal.run(
       "TIDEGATE_LOG_LEVEL=INFO tidegate config check tidegate.yaml 2>&1 || test $? = 2",
     );
 
-    for (const part of block("memroy").split("…")) assert.ok(output.includes(part), output);
+    const errorsOfPage = block("memroy");
+    for (const part of errorsOfPage.split("…")) assert.ok(output.includes(part), output);
   }));
-
-/** A column's first name, which ends in "/" or ".ts", and any further names after single spaces. */
-const NAMES_IN_LISTING = /(?<=^| {2}| (?=src\/))[\w/-]+(\/|\.ts)( [\w-]+(\/|\.ts))*(?= )/gm;
-
-/** Returns the paths in a listing. One that begins with "src/" belongs to the package that was listed last. */
-function listedPaths(listing: string): string[] {
-  const paths: string[] = [];
-  let lastPackage = "";
-
-  for (const [names] of listing.matchAll(NAMES_IN_LISTING)) {
-    const [first = "", ...siblings] = names.split(" ");
-    if (first.startsWith("packages/")) lastPackage = first;
-    const path = join(ROOT, first.startsWith("src/") ? lastPackage : "", first);
-    paths.push(path, ...siblings.map((name) => join(dirname(path), name)));
-  }
-  return paths;
-}
 
 test("the listed folders and files exist", () =>
   followPage("ARCHITECTURE.md", async (_, block) => {
-    for (const [folder] of block("an application  ").matchAll(/\w+\//g)) {
+    const layerDiagram = block("an application  ");
+    for (const [folder] of layerDiagram.matchAll(/\w+\//g)) {
       assert.ok(existsSync(join(ROOT, "packages/tidegate/src", folder)), `there is no ${folder}`);
     }
-    for (const path of listedPaths(block("src/index.ts"))) {
+
+    const fileListing = block("src/index.ts");
+    for (const path of listedPaths(fileListing)) {
       assert.ok(existsSync(path), `there is no ${path}`);
     }
   }));

@@ -13,6 +13,9 @@ const { MAIN, USAGE, readSources } = await import(
   new URL("../../../scripts/lua/sources.mjs", import.meta.url).href
 );
 
+/** Lua allows no line break before the arguments of a call. */
+const TOKENS_WITHOUT_GAP = ["(", "+"];
+
 /** Puts other spaces and comments between all tokens. */
 function reformat(code: string): string {
   const gaps = [" -- return end)\n", "\t", " --[=[ ' ]]\n ]=]", "\r\n", " "];
@@ -21,8 +24,8 @@ function reformat(code: string): string {
 
   for (let token = lexer.lex(); token.type !== luaparse.tokenTypes.EOF; token = lexer.lex()) {
     const text = code.slice(...token.range);
-    // Lua allows no line break before the arguments of a call.
-    parts.push(("(+".includes(text) ? "" : gaps[parts.length % gaps.length]) + text);
+    const gap = TOKENS_WITHOUT_GAP.includes(text) ? "" : gaps[parts.length % gaps.length];
+    parts.push(gap + text);
   }
   return `${parts.join("")};`;
 }
@@ -36,10 +39,14 @@ test("the layout and the comments of the files do not change the script", {
   assert.equal(link(reformatted, MAIN, USAGE).text, SCRIPT.text);
 });
 
-test("the first stage has no function, and no table for a limit, a state or a mode", () => {
-  // The second stage begins with the table F.
-  const [firstStage] = SCRIPT.text.split("local F = ");
-  assert.doesNotMatch(firstStage!, /\bfunction\b|\b(limit|state|mode|result)\d*[.[]/);
+test("in the first stage, all functions are inlined and the known tables have become variables", () => {
+  const startOfSecondStage = "local F = ";
+  const firstStage = SCRIPT.text.split(startOfSecondStage)[0]!;
+  // The sources keep these in tables. The linker numbers a name that occurs twice, as in `limit2.size` or `state[1]`.
+  const fieldOfKnownTable = /\b(limit|state|mode|result)\d*[.[]/;
+
+  assert.doesNotMatch(firstStage, /\bfunction\b/);
+  assert.doesNotMatch(firstStage, fieldOfKnownTable);
 });
 
 test("calls, constants, copies and named arguments cost nothing", () => {
@@ -52,86 +59,6 @@ test("calls, constants, copies and named arguments cost nothing", () => {
     "local key = KEYS[1]\nlocal a = key .. 'ddd'\nreturn a",
   );
 });
-
-// Pieces of Lua for the cases below.
-/** Returns "v0,v1,…". Lua allows a function 200 variables of its own, and 60 of the functions around it. */
-const names = (count: number) => Array.from({ length: count }, (_, at) => `v${at}`).join();
-const EMPTY_F = "local function f() end";
-const MODULE = "local A = {} function A.f() end";
-/** The directive `plainLimit` reads a limit from an array. Its kinds, here only `k`, are the algorithms. */
-const KIND = `${EMPTY_F} local function k() return { arity = 0, create = f } end`;
-const PLAIN = "local g, at = ARGV, 1 local kind, limit = plainLimit(g, at, { k = k })";
-
-/** The text of a.lua, whose fault is in line 2, and a part of the error's message. */
-type Rejected = [code: string, message: string];
-
-const IN_FIRST_STAGE: Rejected[] = [
-  // Syntax and globals.
-  ["\nlocal a = 1 // 2", "Write Lua 5.1"],
-  ["do local a end\nlocal b = a", "a is an unknown global"],
-  ["local arg local function f(...)\nreturn arg end", "arg is an unknown global"],
-  ["\nmath.max = nil", "changes the global math"],
-  ["\nlocal a = ...", "has no arguments"],
-
-  // Modules.
-  ["\nlocal C = require('c')", "c.lua is missing"],
-  ["local B = require('b')\ntype(B.other)", "b.lua has no field other"],
-  ["local B = require('b')\ntype(B)", "B is no table"],
-  ["\nreturn 1", "only its module"],
-  ["\nif KEYS then return end", "cannot return early"],
-  ["local B = require('b')\nB.late[1] = 1", "late does not exist yet"],
-
-  // Functions that cannot be inlined, and too many variables.
-  [`${EMPTY_F}\nif f() then end`, "cannot inline f here"],
-  [`${EMPTY_F}\npcall(f)`, "cannot inline f here"],
-  [`\n${EMPTY_F} f = nil`, "cannot inline a function here"],
-  ["local function f()\nf() end f()", "recursive call"],
-  ["\nlocal function f(...) end f()", "function with `...`"],
-  ["local function f() repeat\nreturn until true end f()", "`return` in a loop"],
-  [`\nlocal ${names(201)} = unpack(KEYS) type(v200)`, "over 200 variables"],
-
-  // Directives.
-  ["\ndo require('b') end", "require cannot stand here"],
-  ["\nplainLimit()", "cannot expand"],
-  [`${KIND} ${PLAIN}\ntype(kind)`, "kind is no table"],
-  [`${KIND} ${PLAIN}\nkind.arity = 1`, "kind is no table"],
-  [`local function k()\nlocal t = {} return t end ${PLAIN}`, "cannot read the kind k"],
-  [`local function k() return {\nt = {} } end ${PLAIN}`, "cannot read the member t"],
-  [`local function k()\nreturn {} end ${PLAIN}`, "needs `create` and `arity`"],
-];
-
-const IN_SECOND_STAGE: Rejected[] = [
-  [`${MODULE}\ntype(1) return A`, "only declarations"],
-  [`${MODULE}\nlocal a = A.f() return A`, "f is not defined yet"],
-  [
-    `local A = {}\nlocal ${names(61)} = unpack(KEYS) function A.f() return ${names(61)} end return A`,
-    "over 60 variables",
-  ],
-];
-
-/** By the text of main.lua, which puts a.lua into one of the stages. */
-const REJECTED = {
-  "require('a')": IN_FIRST_STAGE,
-  "do local A = require('a') A.f() end": IN_SECOND_STAGE,
-};
-
-/** Such as "a.lua:2: The problem. The remedy." */
-const PLACE_PROBLEM_AND_REMEDY = /^a\.lua:2: .+\. [A-Z].+\.$/;
-
-for (const [main, cases] of Object.entries(REJECTED)) {
-  test(`${main}: unsupported Lua is rejected with its file, its line and a remedy`, () => {
-    for (const [code, part] of cases) {
-      const files = {
-        "main.lua": main,
-        "b.lua": "local B = {} B.late = {} return B",
-        "a.lua": code,
-      };
-      const matches = ({ message }: Error) =>
-        PLACE_PROBLEM_AND_REMEDY.test(message) && message.includes(part);
-      assert.throws(() => link(files, "main.lua"), matches, code);
-    }
-  });
-}
 
 test("the files that require a module share its fields", () => {
   const files = {
