@@ -52,7 +52,7 @@ export const JOB = { policy: "jobs", key: "ada" };
 export const SHARED = { ...API, policy: "shared" };
 
 /** The token of each caller is its name. */
-export const access: Configuration["access"] = {
+export const access: NonNullable<Configuration["access"]> = {
   callers: {
     root: { permissions: PERMISSIONS, tokenHash: [hashToken("root")] },
     shop: { permissions: ["check"], policies: ["api"], tokenHash: [hashToken("shop")] },

@@ -15,11 +15,11 @@ import type { ModelLimit } from "./model-limits.ts";
 function mayHoldMore({ key, limits, policy }: Target, nowMs: number): boolean {
   const withThresholds = limits.filter(({ name }) => policy.thresholds?.[name!]);
   return key.reservations.some(({ hold, charges }) => {
-    const isSettledInTime = hold.isLate === false;
+    const isSettledInTime = hold.state === "settled";
     const isForgotten = nowMs >= hold.endMs + hold.ttlMs;
     if (isSettledInTime || isForgotten) return false;
 
-    const mayHaveEnded = nowMs >= (hold.certainMs ?? hold.endMs);
+    const mayHaveEnded = nowMs >= (hold.surelyHeldUntilMs ?? hold.endMs);
     const holdsUnitsOf = ({ id }: ModelLimit) =>
       charges.some(({ limit, endMs }) => limit.id === id && endMs > nowMs);
     return mayHaveEnded || key.refunds > 0 || !withThresholds.every(holdsUnitsOf);
