@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { findEvents } from "../../../server/src/node/history/events.ts";
+import { findEvents } from "../../../src/node/history/events.ts";
 
 const MINUTE_MS = 60_000;
 
