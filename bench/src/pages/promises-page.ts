@@ -10,8 +10,9 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
     title: "A limit in Redis is exact",
     text:
       "With `central`, Redis decides each request, so concurrent requests must not get past the limit. Two " +
-      "services receive a flood for one key, and must allow exactly as many requests as the limit permits. " +
-      "See [the test](tables.md#exactness).",
+      "services receive a flood for one key, and must allow exactly as many requests as the limit permits. For " +
+      "the fixed window, the target is its limit. For the token bucket, it is the capacity plus the units that " +
+      "refilled during the test, so it is no round number. See [the test](tables.md#exactness).",
   },
   broadcast: {
     title: "A large burst of checks is served",
@@ -37,11 +38,14 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
   distance: {
     title: "Hybrid works across regions",
     text:
-      "Three regions share one store, with round trips of up to 250 ms. Hardly any request may *fail open*, " +
-      "which means that it is allowed because the store answered too late. A key that floods all regions may " +
-      "get a quarter more than its limit (`maxOvershoot: 0.25`), and each region must get a fair share of " +
-      "that. With `minCredit: 20`, even the farthest region must decide most requests in memory. See [the " +
-      "test](hybrid.md#distance).",
+      "Three regions share one store, with round trips of up to 250 ms. Each row begins with the settings of " +
+      "its run. See [the test](hybrid.md#distance).\n\n" +
+      "- Hardly any request may *fail open*, which means that it is allowed because the store answered too " +
+      "late.\n" +
+      "- A key that floods all regions may get a quarter more than its limit, as `maxOvershoot: 0.25` permits.\n" +
+      "- Each region must get a fair *share* of the units allowed for that key. A third each would be even.\n" +
+      "- With `minCredit: 20`, a node may allow a key 20 units before it reports them. Even the region that is " +
+      "250 ms from the store must then decide most requests *in memory*, without waiting for the store.",
   },
   hybrid: {
     title: "Hybrid stays close to the limit on busy keys",
@@ -58,10 +62,12 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
   partition: {
     title: "Gossip keeps its bounds if the network splits",
     text:
-      "With `gossip`, nodes exchange their counts directly, without Redis. A simulator splits the network " +
-      "and kills a node. It checks that no key exceeds its [bound](bounds.md#gossip), and that the nodes " +
-      "recover. Each row names how often the nodes exchange counts, and the `partition` setting. See [the " +
-      "test](gossip.md#in-the-simulator).",
+      "With `gossip`, nodes exchange their counts directly, without Redis. A simulator splits the network and " +
+      "kills a node. It checks that no key exceeds its [bound](bounds.md#gossip), and that the nodes recover. " +
+      "None of these checks may fail. See [the test](gossip.md#in-the-simulator).\n\n" +
+      "The nodes exchange their counts every 100 ms or every 1000 ms, under each value of the setting " +
+      "`partition`. With `full`, each side of the split allows the whole limit. With `share`, the sides divide " +
+      "the limit between them.",
   },
   jobs: {
     title: "Jobs start quickly with a distant Redis",
