@@ -1,258 +1,207 @@
-// Eight processes reserve estimates of the same keys and settle them at once. Some are killed meanwhile.
+// Eight worker processes, the fleet, reserve and settle on one Redis at once. A reservation takes an estimate from a
+// limit. Its settlement replaces the estimate by the actual cost, which may put the key into debt. No limit refills
+// during a test, so the units in Redis must be the sum of all costs.
 //
-// A settlement replaces the estimate by the actual cost, which may put the key into debt. race() repeats an action
-// concurrently in all processes. From the answers, a ledger knows the least and the most units that each key can have
-// in use. askFor() throws if a decision contradicts it, and readAccount() if Redis does.
-// test/README.md lists the traps.
+// The numbered traps are mistakes that test/README.md lists: a check and its increment as two steps (2), a retry that
+// is charged twice (4), and units whose holder has crashed (10).
 
 import assert from "node:assert/strict";
-import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
+import { checkAccounts } from "tidegate-test-support/account";
 import { eventually } from "tidegate-test-support/eventually";
 import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
-import { Ledger } from "tidegate-test-support/ledger";
-import { type Round, race, runRounds } from "tidegate-test-support/race";
+import { race, runRounds } from "tidegate-test-support/race";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import { checkEntries, nowMs, unitsInRedis } from "tidegate-test-support/units-in-redis";
 import { describe, test } from "vitest";
-import { LIMITS, type PolicyName } from "./policies.ts";
+import { LIMITS } from "./policies.ts";
+import { raceReservations, type Workload } from "./reservation-race.ts";
 
-const CALLS_PER_ROUND = 5_000;
-
-/** The estimates of a round. */
-interface Workload {
-  readonly name: string;
-  readonly maxEstimate: number;
-  /** Number of keys in use at a time, by policy. */
-  readonly keyCounts: Partial<Record<PolicyName, number>>;
-}
+/** How many workers a round kills in the middle of their calls. Each is replaced. */
+const KILLS = 3;
 
 const FEW_KEYS: Workload = {
   name: "many units of few keys",
   maxEstimate: 8,
   keyCounts: { estimate: 1, "estimate-log": 1, "estimate-bucket": 1 },
 };
-const DEBT_POLICIES = ["estimate", "estimate-log", "estimate-bucket"] as const;
-const WORKLOADS = [
-  FEW_KEYS,
-  { name: "few units of many keys", maxEstimate: 1, keyCounts: { "estimate-few": 100 } },
-];
+const MANY_KEYS: Workload = {
+  name: "few units of many keys",
+  maxEstimate: 1,
+  keyCounts: { "estimate-few": 100 },
+};
 
-/** Returns a function that draws reservations. Its keys change so often that half of the requested units fit. */
-function createReservationSource(seed: number, { maxEstimate, keyCounts }: Workload) {
-  const policies = Object.keys(keyCounts) as PolicyName[];
-  const unitsOfAllKeys = policies.reduce(
-    (sum, policy) => sum + LIMITS[policy] * keyCounts[policy]!,
-    0,
-  );
-  let askedUnits = 0;
-  let count = 0;
-
-  return (random: SeededRandom) => {
-    count += 1;
-    const policy = random.pick(policies);
-    const cost = random.between(1, maxEstimate);
-    askedUnits += cost;
-    const generation = Math.floor(askedUnits / (2 * unitsOfAllKeys));
-    const key = `${seed}-${generation}-${random.below(keyCounts[policy]!)}`;
-    return { policy, key, id: `${seed}-${count}`, cost };
-  };
-}
-
-type Reservation = ReturnType<ReturnType<typeof createReservationSource>>;
-
-/** Adds up the estimates that are reserved and not yet settled, and throws if they exceed a limit. */
-class UnsettledUnits {
-  readonly #byKey = new Map<string, number>();
-
-  add({ policy, key, cost }: Reservation): void {
-    const name = `${policy}:${key}`;
-    const units = (this.#byKey.get(name) ?? 0) + cost;
-    this.#byKey.set(name, units);
-    assert.ok(units <= LIMITS[policy], `${units} units of ${name} are reserved and not settled`);
-  }
-
-  remove({ policy, key, cost }: Reservation): void {
-    const name = `${policy}:${key}`;
-    this.#byKey.set(name, this.#byKey.get(name)! - cost);
-  }
-}
+/** Returns the number of a worker. After the last one, it starts again with the first. */
+const workerAt = (index: number) => index % FLEET_SIZE;
 
 describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));
 
-  /** Runs a round in which each action reserves, works and settles. Returns its ledger. */
-  async function raceReservations(round: Round, workload: Workload): Promise<Ledger> {
-    const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-    const drawReservation = createReservationSource(round.seed, workload);
-    const unsettled = new UnsettledUnits();
+  // The ledger adds up the answers that the workers got. checkAccounts() throws if a key in Redis contradicts it.
+  describe("random reservations", () => {
+    const CALLS = 5_000;
 
-    await race(fleet, round, async (random, position) => {
-      const reservation = drawReservation(random);
-      const { cost: estimate, ...held } = reservation;
-      const { allowed } = await askFor(ledger, [reservation], () =>
-        fleet.call(position, "reserve", reservation),
-      );
-      if (!allowed) return;
-      unsettled.add(reservation);
+    for (const workload of [FEW_KEYS, MANY_KEYS]) {
+      test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${workload.name}`, {
+        tags: "long",
+      }, async () => {
+        await runRounds(fleet, CALLS, async (round) => {
+          const ledger = await raceReservations({ fleet, redis }, { ...round, kills: 0 }, workload);
 
-      // Up to three comparisons with Redis stand for the work.
-      const workSteps = random.below(4);
-      for (let step = 0; step < workSteps; step += 1) await readAccount(ledger, redis.client, held);
-      const isAbandoned = random.below(10) === 0;
-      if (isAbandoned) return;
+          const { exact: exactKeys, units } = await checkAccounts(ledger, fleet, redis.client);
+          assert.equal(exactKeys, ledger.accounts.length, "the sum of each key is exact");
+          assert.ok(units > round.calls / 10, `${units} units are too few to prove anything`);
+        });
+      });
+    }
 
-      unsettled.remove(reservation);
-      const actual = random.between(0, 2 * estimate);
-      const confirmSettlement = ledger.settle(reservation, actual);
-      assert.ok((await fleet.call(drawSettler(random, position), "settle", held, actual)).settled);
-      confirmSettlement();
-
-      const isSettledAgain = random.below(3) === 0;
-      if (!isSettledAgain) return;
-      const settler = drawSettler(random, position);
-      const again = await fleet.call(settler, "settle", held, random.below(20));
-      assert.ok(again.settled, "a second settlement changes nothing");
-    });
-    return ledger;
-  }
-
-  for (const workload of WORKLOADS) {
-    test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${workload.name}`, {
+    test("trap 2: processes killed between reserve and settle leave only their reservations", {
       tags: "long",
     }, async () => {
-      await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
-        const ledger = await raceReservations({ ...round, kills: 0 }, workload);
+      await runRounds(fleet, CALLS, async (round) => {
+        const roundWithKills = { ...round, kills: KILLS };
+        const ledger = await raceReservations({ fleet, redis }, roundWithKills, FEW_KEYS);
 
-        const { exact, units } = await checkAccounts(ledger, fleet, redis.client);
-        assert.equal(exact, ledger.accounts.length, "all sums are exact");
-        assert.ok(units > round.calls / 10, `${units} units`);
+        await checkAccounts(ledger, fleet, redis.client);
       });
-    });
-  }
-
-  test("trap 2: processes killed between reserve and settle leave only their reservations", {
-    tags: "long",
-  }, async () => {
-    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
-      const ledger = await raceReservations(round, FEW_KEYS);
-
-      await checkAccounts(ledger, fleet, redis.client);
     });
   });
 
-  test("trap 4: a reservation settled by several processes at once is settled once", async () => {
-    await runRounds(fleet, 3_000, async (round) => {
-      // Each key has one reservation. It gets no entry here if its process is killed before the settlements.
-      const possibleUnitsByKey = new Map<string, number[]>();
-      let keyCount = 0;
+  describe("competing settlements", () => {
+    const CALLS = 3_000;
+    const MAX_ESTIMATE = 50;
+    const policy = "shared-id";
 
-      await race(fleet, round, async (random, position) => {
-        const key = `${round.seed}-${keyCount}`;
-        keyCount += 1;
-        const estimate = random.between(1, 50);
-        const reserve = { policy: "shared-id", key, id: "r", cost: estimate };
-        assert.ok((await fleet.call(position, "reserve", reserve)).allowed);
+    test("trap 4: a reservation settled by several processes at once is settled once", async () => {
+      await runRounds(fleet, CALLS, async (round) => {
+        const possibleUnitsByKey = new Map<string, number[]>();
+        let keyCount = 0;
 
-        const from = random.below(FLEET_SIZE);
-        // The actual costs all differ, so the count tells which settlement won.
-        const actuals = Array.from({ length: random.between(2, 4) }, (_, index) => {
-          return 25 * index + random.below(25);
+        await race(fleet, { ...round, kills: KILLS }, async (random, worker) => {
+          const key = `${round.seed}-${keyCount}`;
+          keyCount += 1;
+          possibleUnitsByKey.set(key, await reserveAndSettleInSeveral({ key, worker, random }));
         });
-        const settlements = await Promise.allSettled(
-          actuals.map((actual, index) => {
-            return fleet.call((from + index) % FLEET_SIZE, "settle", reserve, actual);
-          }),
-        );
 
-        const answered = settlements.filter((settlement) => settlement.status === "fulfilled");
-        assert.ok(answered.every(({ value }) => value.settled));
-        // If all these processes were killed, none may have reached Redis.
-        possibleUnitsByKey.set(key, answered.length === 0 ? [...actuals, estimate] : actuals);
+        for (const [key, possible] of possibleUnitsByKey) {
+          const units = await unitsInRedis(redis.client, policy, key);
+          assert.ok(possible.includes(units), `${units} are in use, not ${possible.join(" or ")}`);
+        }
       });
-
-      for (const [key, possible] of possibleUnitsByKey) {
-        const units = await unitsInRedis(redis.client, "shared-id", key);
-        assert.ok(
-          possible.includes(units),
-          `${units} are in use, and not ${possible.join(" or ")}`,
-        );
-      }
     });
-  });
 
-  for (const policy of DEBT_POLICIES) {
-    test(`concurrent debts count in full, and stop at the floor of a bucket: ${policy}`, async () => {
-      const limit = LIMITS[policy];
-      // Reservations of 5 units fill the limit. Their actual costs are 10 to 20.
-      const asks = Array.from({ length: Math.floor(limit / 5) }, (_, index) => {
-        return { policy, key: "floor", id: `r${index}`, cost: 5 };
-      });
-      const actualCost = (index: number) => 10 + (index % 11);
+    /** Returns the counts that the key may have afterwards: the cost of any one settlement. */
+    async function reserveAndSettleInSeveral(caller: {
+      key: string;
+      worker: number;
+      random: SeededRandom;
+    }): Promise<number[]> {
+      const { key, worker, random } = caller;
+      const estimate = random.between(1, MAX_ESTIMATE);
+      const reservation = { policy, key, id: "r", cost: estimate };
+      assert.ok((await fleet.call(worker, "reserve", reservation)).allowed);
 
-      const reservations = await Promise.all(
-        asks.map((ask, index) => fleet.call(index % FLEET_SIZE, "reserve", ask)),
-      );
-      assert.ok(reservations.every(({ allowed }) => allowed));
-
-      // Another process settles each for at least twice its estimate.
-      await Promise.all(
-        asks.map((ask, index) =>
-          fleet.call((index + 1) % FLEET_SIZE, "settle", ask, actualCost(index)),
+      const firstSettler = random.below(FLEET_SIZE);
+      const costs = drawDistinctCosts(random);
+      const settlements = await Promise.allSettled(
+        costs.map((cost, index) =>
+          fleet.call(workerAt(firstSettler + index), "settle", reservation, cost),
         ),
       );
 
-      const spent = asks.reduce((sum, _, index) => sum + actualCost(index), 0);
-      // A bucket's debt is at most its capacity.
-      const counted = policy === "estimate-bucket" ? 2 * limit : spent;
-      assert.equal(await unitsInRedis(redis.client, policy, "floor"), counted);
-      await checkEntries(redis.client, policy, "floor");
+      const answered = settlements.filter((settlement) => settlement.status === "fulfilled");
+      assert.ok(answered.every(({ value }) => value.settled));
+      // If all these workers were killed, none may have reached Redis, and the estimate then stays.
+      return answered.length === 0 ? [...costs, estimate] : costs;
+    }
 
-      const { allowed, remaining } = await fleet.call(0, "reserve", { policy, key: "floor" });
-      assert.deepEqual({ allowed, remaining }, { allowed: false, remaining: 0 });
+    /** Draws two to four costs, each from a range of its own, so that the count tells which settlement won. */
+    function drawDistinctCosts(random: SeededRandom): number[] {
+      const RANGE = 25;
+      const length = random.between(2, 4);
+      return Array.from({ length }, (_, index) => index * RANGE + random.below(RANGE));
+    }
+  });
 
-      const later = await fleet.call(1, "settle", asks[0]!, 0);
-      assert.ok(later.settled, "a second settlement changes nothing");
-      assert.equal(await unitsInRedis(redis.client, policy, "floor"), counted);
-    });
-  }
+  describe("settlements above their estimates", () => {
+    const ESTIMATE = 5;
+    const key = "in-debt";
+    /** Two to four times the estimate. */
+    const actualCost = (index: number) => 2 * ESTIMATE + (index % (2 * ESTIMATE + 1));
+
+    const CASES = [
+      { policy: "estimate", rule: "a fixed window counts all of it", maxUnits: Infinity },
+      { policy: "estimate-log", rule: "a sliding log counts all of it", maxUnits: Infinity },
+      {
+        policy: "estimate-bucket",
+        rule: "a bucket owes one capacity at most",
+        maxUnits: 2 * LIMITS["estimate-bucket"],
+      },
+    ] as const;
+
+    for (const { policy, rule, maxUnits } of CASES) {
+      test(`concurrent settlements put a key into debt, and ${rule}`, async () => {
+        const reservations = await reserveWholeLimit(policy);
+
+        // Each is settled by another worker than the one that reserved it.
+        await Promise.all(
+          reservations.map((reservation, index) =>
+            fleet.call(workerAt(index + 1), "settle", reservation, actualCost(index)),
+          ),
+        );
+
+        const spent = reservations.reduce((sum, _, index) => sum + actualCost(index), 0);
+        const expectedUnits = Math.min(spent, maxUnits);
+        assert.equal(await unitsInRedis(redis.client, policy, key), expectedUnits);
+        await checkEntries(redis.client, policy, key);
+
+        const { allowed, remaining } = await fleet.call(0, "reserve", { policy, key });
+        assert.deepEqual({ allowed, remaining }, { allowed: false, remaining: 0 });
+
+        const { settled } = await fleet.call(1, "settle", reservations[0]!, 0);
+        assert.ok(settled, "a second settlement changes nothing");
+        assert.equal(await unitsInRedis(redis.client, policy, key), expectedUnits);
+      });
+    }
+
+    async function reserveWholeLimit(policy: keyof typeof LIMITS) {
+      const length = Math.floor(LIMITS[policy] / ESTIMATE);
+      const reservations = Array.from({ length }, (_, index) => {
+        return { policy, key, id: `r${index}`, cost: ESTIMATE };
+      });
+      const decisions = await Promise.all(
+        reservations.map((request, index) => fleet.call(workerAt(index), "reserve", request)),
+      );
+      assert.ok(decisions.every(({ allowed }) => allowed));
+      return reservations;
+    }
+  });
 
   test("trap 10: an expired reservation of a killed process counts in full and cannot be settled", {
     tags: "long",
   }, async () => {
-    const ttlMs = 500;
-    const key = "abandoned";
-    const positions = Array.from({ length: FLEET_SIZE }, (_, position) => position);
+    const TTL_MS = 500;
+    const ESTIMATE = 10;
+    const [policy, key] = ["shared-id", "abandoned"] as const;
     const reservations = await Promise.all(
-      positions.map((position) => {
-        return fleet.call(position, "reserve", {
-          policy: "shared-id",
-          key,
-          cost: 10,
-          ttl: `${ttlMs}ms`,
-        });
-      }),
+      Array.from({ length: FLEET_SIZE }, (_, worker) =>
+        fleet.call(worker, "reserve", { policy, key, cost: ESTIMATE, ttl: `${TTL_MS}ms` }),
+      ),
     );
-    const answeredMs = await nowMs(redis.client);
+    const allExpiredAtMs = (await nowMs(redis.client)) + TTL_MS;
 
     await Promise.all([fleet.kill(0), fleet.kill(4)]);
-    await eventually(async () => {
-      assert.ok((await nowMs(redis.client)) >= answeredMs + ttlMs);
-    });
+    await eventually(async () => assert.ok((await nowMs(redis.client)) >= allExpiredAtMs));
 
     for (const { id } of reservations) {
-      const { settled } = await fleet.call(1, "settle", { policy: "shared-id", key, id }, 0);
+      const { settled } = await fleet.call(1, "settle", { policy, key, id }, 0);
       assert.equal(settled, false);
     }
-    assert.equal(await unitsInRedis(redis.client, "shared-id", key), 10 * FLEET_SIZE);
-    const { remaining } = await fleet.call(0, "peek", { policy: "shared-id", key });
-    assert.equal(remaining, LIMITS["shared-id"] - 10 * FLEET_SIZE);
+    const reservedUnits = FLEET_SIZE * ESTIMATE;
+    assert.equal(await unitsInRedis(redis.client, policy, key), reservedUnits);
+    const { remaining } = await fleet.call(0, "peek", { policy, key });
+    assert.equal(remaining, LIMITS[policy] - reservedUnits);
   });
 });
-
-/** Returns the worker that made the reservation, or any other. */
-function drawSettler(random: SeededRandom, position: number): number {
-  return random.below(2) === 0 ? position : random.below(FLEET_SIZE);
-}
