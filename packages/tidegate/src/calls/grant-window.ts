@@ -8,6 +8,7 @@ import type { CalendarWindowLimit } from "../algorithms/calendar-window/arithmet
 import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
 import { formatInstant } from "../algorithms/state/state.ts";
 import { joinWords, optionError } from "../options/options.ts";
+import { invalid } from "../options/problem.ts";
 import { HOUR_US } from "../platform/time-units.ts";
 import type { GrantOptions } from "../policy/grants/grant-options.ts";
 import {
@@ -123,6 +124,10 @@ function nameOf({ set, window }: FoundWindow): string {
 
 function limitError(sets: readonly LimitSet[], nameOrId: string | undefined, remedy: string) {
   const names = new Set(listWindows(sets).map(nameOf));
-  const choices = names.size > 0 ? `: ${joinWords([...names])}` : ", and the policy has none";
-  return optionError("limit", `a calendar window${choices}`, nameOrId, remedy);
+  if (names.size === 0) {
+    const sentence = "a grant needs a calendar window, and the policy has none";
+    return invalid({ path: ["limit"], sentence, remedy });
+  }
+
+  return optionError("limit", `a calendar window: ${joinWords([...names])}`, nameOrId, remedy);
 }

@@ -36,7 +36,7 @@ export function savingOf({ storeUpdates, requests }: Sample): number {
 export function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms): string {
   const { limits, thresholds, maxOvershoot, maxCost } = policy;
   if (thresholds !== undefined) {
-    return "nothing under a limit with thresholds, which need every unit.";
+    return "nothing under a limit with thresholds, because the store must count each request.";
   }
 
   const exactLimit = limits.find(needsEveryUnit);
@@ -46,7 +46,7 @@ export function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms):
     const hint = mayBeSmallSlidingWindow
       ? " A sliding window of up to 20 is a log, unless you set minCredit."
       : "";
-    return `nothing under a ${kind} limit of ${exactLimit.limit}, which needs every unit.${hint}`;
+    return `nothing under a ${kind} limit of ${exactLimit.limit}, because the store must count each request.${hint}`;
   }
 
   // Under a long limit, such as a daily one, even `minCredit` must be earned by uptime. Here a node would earn less
