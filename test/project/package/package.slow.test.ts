@@ -246,7 +246,7 @@ describe("with bundlers", () => {
     assert.doesNotMatch(files.join(), /\/(hybrid|central|gossip|redis|rows|sql)\//);
   });
 
-  test("an application bundled into one file starts with Redis", {
+  test("trap 30: an application bundled into one file starts with Redis", {
     skip: withoutRedis,
   }, async (t) => {
     const redis = await startRedis();
