@@ -19,6 +19,14 @@ import { POLICIES, runningClock, START } from "./story.ts";
 /** The rows of the database, by "table/key". */
 export type DatabaseRows = Record<string, string>;
 
+export interface StartedNode extends Awaited<ReturnType<typeof startNode>> {
+  readonly url: string;
+  readonly client: ReturnType<typeof createClient>;
+  history(): Promise<History>;
+  /** Stops the service, and returns the rows of its database, or of a copy whose name has this suffix. */
+  stopAndDump(options?: { fileSuffix?: string }): Promise<DatabaseRows>;
+}
+
 const SELECT_ALL_ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'owner'
   UNION ALL SELECT 'counts/' || id, page FROM counts UNION ALL SELECT 'changes/' || id, page FROM changes
   UNION ALL SELECT 'history/' || name, step FROM history`;
@@ -37,7 +45,11 @@ async function writeDatabase(directory: string, rows: DatabaseRows) {
 }
 
 /** Starts a service on a database that has the given rows, and connects a client. */
-export async function startWith(context: Scope, rows: DatabaseRows = {}, settings = {}) {
+export async function startWith(
+  context: Scope,
+  rows: DatabaseRows = {},
+  settings = {},
+): Promise<StartedNode> {
   const directory = temporaryFolder("admin");
   const databasePath = await writeDatabase(directory, rows);
 
@@ -63,12 +75,9 @@ export async function startWith(context: Scope, rows: DatabaseRows = {}, setting
   const client = createClient({ url, timeout: "1m" });
   context.onTestFinished(() => client.close());
   const history = () => node.call<History>("GET", "/history");
-  /** Stops the service, and returns the rows of its database, or of a copy whose name has this suffix. */
   async function stopAndDump({ fileSuffix = "" } = {}): Promise<DatabaseRows> {
     await node.service.drain();
     return Object.fromEntries(query(databasePath + fileSuffix, SELECT_ALL_ROWS).map(Object.values));
   }
   return { ...node, url, client, history, stopAndDump };
 }
-
-export type StartedNode = Awaited<ReturnType<typeof startWith>>;
