@@ -190,6 +190,20 @@ for (const [name, change] of Object.entries(CHANGES)) {
     await changed;
 
     assert.equal((await limiter.check(request)).source, "store");
+
+    // This time the change overtakes the check, whose answer arrives after the cache was cleared.
+    await limiter.reset(request);
+    await limiter.reserve({ ...request, cost: LIMIT }, { id: "r3" });
+    await timer.advanceMs(2_000);
+
+    store.set("hung");
+    const overtaken = limiter.check({ ...request, cost: LIMIT });
+    store.set("up");
+    await change(limiter, "r3");
+    store.thaw();
+    await overtaken;
+
+    assert.equal((await limiter.check(request)).source, "store");
   });
 }
 
