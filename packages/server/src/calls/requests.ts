@@ -120,8 +120,8 @@ const waiter = resource(
     ),
     leftMs: optionalOf(
       v.number("a number"),
-      "The milliseconds for which the request may still wait; by default there is no bound. The service " +
-        "counts a denial only if it ends the wait.",
+      "The milliseconds for which the request may still wait; by default there is no bound. Normally, " +
+        "the service counts a denial only if it ends the wait.",
     ),
     waitsFor: optionalOf(
       v.string("a string"),

@@ -26,7 +26,7 @@ export const decisionEntries = {
   retryAfterMs: v.nullable(
     count(
       "The milliseconds until the same request is allowed, if no other request comes first. It is 0 if the " +
-        "request was allowed, and null if no wait helps because the cost is above the limit.",
+        "request was allowed, and null if no wait helps: the cost is above the limit, or the key is blocked for good.",
     ),
   ),
   onlyHeld: v.optional(
@@ -225,7 +225,7 @@ const queueEntries = {
   restMs: v.optional(
     count(
       "The minimum pause before the next call, in milliseconds. It is present only if a `waiter` is behind " +
-        "an older one of another client.",
+        "an older one.",
     ),
   ),
   stepUnits: v.optional(

@@ -27,7 +27,7 @@ const pageEntries = {
 
 export const changesQuery = v.strictObject({
   search: parameter(
-    "Lists only changes whose policy, key, author, reason or summary contains this text. Case is ignored.",
+    "Lists only changes whose policy, key, author, caller, reason or summary contains this text. Case is ignored.",
   ),
   from: parameter("Lists only changes since this time, such as 2027-01-31T03:00:00Z."),
   to: parameter("Lists only changes before this time."),

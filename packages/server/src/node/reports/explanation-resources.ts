@@ -70,7 +70,7 @@ const recentDenials = resource(
     summary: text("The denials in one sentence, without their time."),
     remedy: v.optional(
       text(
-        "Advice on what to do. It is present if raising the limit would not have allowed the requests.",
+        "Advice on what to do. It is present if the cause was not one of the key's current limits.",
       ),
     ),
   },

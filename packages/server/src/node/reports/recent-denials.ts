@@ -58,7 +58,7 @@ export function recentDenials(
   return remedy === undefined ? facts : { ...facts, remedy };
 }
 
-/** Returns advice if raising the limit that denied would not help. */
+/** Returns advice if the cause was not one of the key's current limits, such as a block or an outage. */
 function findRemedy(limitName: string, limits: readonly PresentLimit[]): string | undefined {
   const special = SPECIAL_CAUSES.get(limitName);
   if (special) return special.remedy;
