@@ -123,6 +123,9 @@ export async function runSchedule(
   const frontends = world.frontends.filter((frontend) => frontend.schedule);
   const { schedule, settle, name } = session.pickFrontend(frontends);
 
+  // The client of a service has real timers. Behind others in a leaky bucket, it would sleep for its delay of a day.
+  if (!kind.canWait && unitsAhead(model, requests) > 0) return;
+
   const work = async (reservation: Answer & Held) => {
     session.report.push(`  ${name} at ${world.nowMs() % DAY_MS}: runs the work`);
     assert.equal(unitsAhead(model, requests), 0, "the work ran before its turn");
