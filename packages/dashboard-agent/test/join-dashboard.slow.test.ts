@@ -325,7 +325,8 @@ describe("traffic of an application", CONCURRENTLY_WITH_REDIS, () => {
     await eventually(async () => assert.equal((await admin.status()).nodes.length, 1));
   });
 
-  test("limiters that close together all reach the history", async (t) => {
+  // A limiter that closes has two seconds for its last write, so this test does not share them with its neighbours.
+  test("limiters that close together all reach the history", { concurrent: false }, async (t) => {
     const { join, recordedTallies } = await setUp(t);
     const limiters = await Promise.all(Array.from({ length: 12 }, () => join()));
 

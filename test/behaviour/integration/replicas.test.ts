@@ -286,7 +286,8 @@ describe("replicas: 1 in a Cluster", { tags: "long", skip: withoutRedis }, () =>
     });
     await untilStoreDecides(limiters[0]!, keysOfMaster(1)[0]);
     for (const limiter of limiters) await untilStoreDecides(limiter, stayingKey);
-    const key = movableKeys[0]!;
+    // Redis gives away only an empty slot, and that of the first movable key also holds a key of the store's own.
+    const key = movableKeys.at(-6)!;
 
     for (const server of [unreplicated, origin, replicated]) {
       await setSlot(server, { key, state: "NODE", peer: unreplicated });
