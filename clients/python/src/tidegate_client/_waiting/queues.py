@@ -35,7 +35,7 @@ class WaitQueues:
 
         - If older jobs hold it up at one of its keys, it moves to that queue. The result is then above 0, and is
           infinite if the job must wait to be woken.
-        - Otherwise it is admitted, and the result is 0.
+        - Otherwise it may call at once, and the result is 0.
         - A job that another one has ended stays where it is. It must not call, so the result is infinite.
         """
         with self._lock:

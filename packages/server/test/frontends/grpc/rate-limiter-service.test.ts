@@ -21,8 +21,8 @@ test("CheckLimit takes the cost, and a denial is a normal response", async (cont
   const { grpc } = await startTestService(context);
   const request = { policy: "api", key: "a", cost: 60 };
 
-  const admitted = withDefaults(await grpc.call("CheckLimit", request));
-  assert.deepEqual(admitted, {
+  const allowedReply = withDefaults(await grpc.call("CheckLimit", request));
+  assert.deepEqual(allowedReply, {
     allowed: true,
     policy: "api",
     key: "a",
@@ -67,9 +67,9 @@ test("the decision names its limit", async (context) => {
   const { grpc } = await startTestService(context);
   const request = { policy: "login", key: "a", cost: 2 };
 
-  const admitted = withDefaults(await grpc.call("CheckLimit", request));
-  assert.equal(admitted.limit_name, "short");
-  assert.equal(admitted.limit, 2);
+  const allowedReply = withDefaults(await grpc.call("CheckLimit", request));
+  assert.equal(allowedReply.limit_name, "short");
+  assert.equal(allowedReply.limit, 2);
 
   const denied = withDefaults(await grpc.call("CheckLimit", request));
   assert.equal(denied.allowed, false);
@@ -169,8 +169,8 @@ test("money in billionths: costs and limits above 2^32 are exact over gRPC and H
   const { grpc, http } = await startTestService(context, { policies: { money: { limits } } });
   const asked = { policy: "money", key: "org:7" };
 
-  const admitted = await grpc.call("CheckLimit", { ...asked, cost: dollars(12) + 1 });
-  assert.equal(Number(admitted.remaining), dollars(899_988) - 1);
+  const allowedReply = await grpc.call("CheckLimit", { ...asked, cost: dollars(12) + 1 });
+  assert.equal(Number(allowedReply.remaining), dollars(899_988) - 1);
 
   const { json } = await http("POST", "/v1/check", { ...asked, cost: dollars(899_988) - 1 });
   assert.partialDeepStrictEqual(json, { allowed: true, remaining: 0 });
