@@ -13,7 +13,7 @@ const CONNECT_TIMEOUT_MS = 3_000;
 const CLOSE_TIMEOUT_MS = 3_000;
 /** A ping that fails at once was refused, and will be again. One that takes this long may be due to a busy machine. */
 const MIN_RETRIED_FAILURE_MS = 400;
-const ATTEMPTS = 3;
+const ATTEMPTS = 5;
 
 export interface NodesOptions {
   readonly url: string;
@@ -55,7 +55,9 @@ export async function openNodes(
     });
   });
 
-  const failure = await findConnectionFailure(limiters);
+  // Each node retries by itself. A common retry would join the pings of the slower nodes, which are about to time out.
+  const failures = await Promise.all(limiters.map(findConnectionFailure));
+  const failure = failures.find((one) => one !== undefined);
   if (failure === undefined) return limiters;
 
   // The error need not wait for this.
@@ -70,22 +72,19 @@ export async function closeNodes(limiters: readonly Limiter[]): Promise<void> {
   await within(CLOSE_TIMEOUT_MS, closing);
 }
 
-/** Pings Redis from all nodes, with retries. Returns the last failure, or undefined on success. */
-async function findConnectionFailure(
-  limiters: readonly Limiter[],
-): Promise<ConnectionFailure | undefined> {
+/** Pings Redis, with retries. Returns the last failure, or undefined on success. */
+async function findConnectionFailure(limiter: Limiter): Promise<ConnectionFailure | undefined> {
   for (let attempt = 1; ; attempt += 1) {
     const startedMs = performance.now();
-    const failure = await pingAll(limiters);
+    const failure = await ping(limiter);
     const wasSlow = performance.now() - startedMs >= MIN_RETRIED_FAILURE_MS;
     if (failure === undefined || !wasSlow || attempt === ATTEMPTS) return failure;
   }
 }
 
-async function pingAll(limiters: readonly Limiter[]): Promise<ConnectionFailure | undefined> {
-  const pings = Promise.all(limiters.map((limiter) => limiter.ping()));
+async function ping(limiter: Limiter): Promise<ConnectionFailure | undefined> {
   try {
-    const isInTime = await within(CONNECT_TIMEOUT_MS, pings);
+    const isInTime = await within(CONNECT_TIMEOUT_MS, limiter.ping());
     if (isInTime) return undefined;
     return {
       reason: `no answer within ${formatDuration(CONNECT_TIMEOUT_MS)}`,

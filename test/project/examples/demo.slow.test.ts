@@ -73,6 +73,7 @@ const OUTPUT_WITH_PROXY = [
 ];
 
 const NO_EXPIRY = -1;
+const TEN_MINUTES_MS = 600_000;
 
 describe("demo", { skip: withoutRedis, concurrent: true }, () => {
   test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", {
@@ -127,6 +128,32 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
     const keys = await redis.client.keys("*");
     assert.ok(keys.length > 0, "it counted there");
     for (const key of keys) assert.notEqual(await redis.client.pttl(key), NO_EXPIRY, key);
+  });
+
+  test("starts although the first pings of its nodes time out", async (context) => {
+    const redis = await startRedis();
+    context.onTestFinished(() => redis.stop());
+    async function listWaitingClients(): Promise<string[]> {
+      const clients = String(await redis.client.client("LIST"));
+      return [...clients.matchAll(/^id=(\d+) .* flags=b /gm)].map(([, id]) => id!);
+    }
+
+    await redis.client.call("CLIENT", "PAUSE", TEN_MINUTES_MS, "WRITE");
+    const running = startDemo(["--seconds", "3600", "--nodes", "2", "--redis", redis.url]);
+    context.onTestFinished(() => void running.child.kill("SIGINT"));
+
+    // A node closes its connection when a ping times out.
+    const firstClient = await eventually(async () => {
+      const [id] = await listWaitingClients();
+      assert.ok(id);
+      return id;
+    });
+    await eventually(async () => assert.ok(!(await listWaitingClients()).includes(firstClient)));
+    await redis.client.call("CLIENT", "UNPAUSE");
+
+    await eventually(() => assert.ok(running.stdout() !== "" || running.stderr() !== ""));
+    assert.equal(running.stderr(), "");
+    assert.match(running.stdout(), /2 nodes share a Redis/);
   });
 });
 
