@@ -45,3 +45,17 @@ for (const [name, options] of Object.entries({ "node:http": {}, fetch: { fetch }
     assert.partialDeepStrictEqual(decision, { source: "local", remaining: 3 });
   });
 }
+
+test("fetch connects again after a timeout in the form that Node 26 reports", async (t) => {
+  const { url } = await serve(t);
+  const cause = Object.assign(new Error("Connect Timeout Error"), {
+    code: "UND_ERR_CONNECT_TIMEOUT",
+  });
+  const fetchAfterTimeout = vi
+    .fn(fetch)
+    .mockRejectedValueOnce(new TypeError("fetch failed", { cause }));
+
+  const decision = await connect(t, { url, fetch: fetchAfterTimeout }).check(API);
+
+  assert.partialDeepStrictEqual(decision, { source: "local", remaining: 3 });
+});

@@ -161,7 +161,9 @@ export function createGrpcClient(
   port: number,
   security = credentials.createInsecure(),
 ): GrpcClient {
-  const channel = new Client(`127.0.0.1:${port}`, security);
+  // With TLS, grpc-js would send the IP address as the server's name, which Node 26 rejects.
+  const options = security._isSecure() ? { "grpc.ssl_target_name_override": "localhost" } : {};
+  const channel = new Client(`127.0.0.1:${port}`, security, options);
   const callBytes = (method: string, bytes: Buffer, headers = {}) => {
     const metadata = Metadata.fromHttp2Headers(headers);
     const asBytes = (value: Buffer) => value;

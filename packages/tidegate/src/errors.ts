@@ -178,6 +178,8 @@ export function isUnavailable(error: unknown): error is TidegateError {
 export function isConnectTimeout(error: unknown): boolean {
   const { errors, syscall, code } = asRecord(error);
   if (Array.isArray(errors)) return errors.some(isConnectTimeout);
+  // The fetch of Node 26 reports such a timeout with an error of its own.
+  if (code === "UND_ERR_CONNECT_TIMEOUT") return true;
   return syscall === "connect" && code === "ETIMEDOUT";
 }
 

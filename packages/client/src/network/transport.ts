@@ -1,5 +1,6 @@
 // Posts a batch to one endpoint: with node:http in Node and for Unix sockets, otherwise with fetch.
 
+import { isConnectTimeout } from "tidegate/internal";
 import { IS_NODE } from "tidegate/internal/platform";
 import type { ClientSettings } from "../client-options.ts";
 
@@ -109,6 +110,7 @@ export function isUnsent(error: unknown): boolean {
   const failure = causeOf(outer);
   const attempts = failure.errors?.length ? failure.errors : [failure];
   if (attempts.every((attempt) => attempt?.syscall === "connect")) return true;
+  if (isConnectTimeout(failure)) return true;
 
   // Deno sets no code.
   if (String(outer.cause).includes("client error (Connect)")) return true;
