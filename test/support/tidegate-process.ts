@@ -34,6 +34,8 @@ export interface TidegateProcess {
 }
 
 const DEFAULT_POLL_MS = 20;
+/** In a soak beside other work, a process shares the processor with dozens of others while it loads its sources. */
+const START_TIMEOUT_MS = 300_000;
 
 const running = new Set<ChildProcess>();
 process.on("exit", () => {
@@ -132,7 +134,7 @@ async function startOnce(
     if (!ready && running.has(child)) throw new Error(`tidegate is not ready: ${log}`);
     return ready;
   };
-  const ready = await eventually(probe, undefined, pollMs).catch(async (error: unknown) => {
+  const ready = await eventually(probe, START_TIMEOUT_MS, pollMs).catch(async (error: unknown) => {
     await stop();
     throw error;
   });
