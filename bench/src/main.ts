@@ -47,7 +47,7 @@ for (const benchmark of chosen) {
   if (effort.quick || !standsAlone) continue;
   // Not the commit, because a rebase would remove it from the history.
   const day = new Date().toISOString().slice(0, 10);
-  writeTables(HERE, benchmark, `A run of its own, on ${day}: ${machine}.`, sections);
+  writeTables(HERE, benchmark, `A separate run, on ${day}: ${machine}.`, sections);
   console.log(`docs/measurements/${benchmark.page} is written.`);
   if (benchmark.excerpt) console.log(`Its table in ${benchmark.excerpt.path} is written too.`);
 }

@@ -39,8 +39,9 @@ export const gossipUsersBenchmark: Benchmark = {
       }
     }
     const how =
-      `${count(TRAFFIC.perSecond)} requests/s of a million users in virtual time, without sockets or files. Each ` +
-      "has a bucket of 100 at 10/s. Under Zipf, a few users send most requests.";
+      `A million users send ${count(TRAFFIC.perSecond)} requests a second. The test runs in virtual time, without ` +
+      "network or disk. Each user has a token bucket of 100 that refills at 10 a second. In the rows marked " +
+      '"Zipf", a few users send most of the requests.';
     yield { title: "With maxOvershoot 0.25 ÷ without", how, measurements };
   },
 };

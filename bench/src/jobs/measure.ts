@@ -21,8 +21,8 @@ export const STEADY_METHOD =
 
 export const BURST_METHOD =
   `${count(BURST.jobs)} empty jobs at once, under a limit of ${count(CAPACITY)}. ${SETUP} The figures are jobs a ` +
-  `second, until all have ended or ${BURST.timeoutMs / 1_000} s have passed. The leaky bucket spaces its jobs at ` +
-  `${count(CAPACITY)} a second.`;
+  `second. A round ends when all jobs have ended, or after ${BURST.timeoutMs / 1_000} s. The leaky bucket spaces its ` +
+  `jobs at ${count(CAPACITY)} a second.`;
 
 /** Subjects by their names in the table. */
 type Subjects = Readonly<Record<string, Subject>>;
