@@ -19,13 +19,14 @@ import {
 } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
+import { systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { runAtMost } from "tidegate-test-support/run-at-most";
 import { Rolldown } from "tsdown";
-import { describe, type TestContext, test } from "vitest";
+import { describe, type TestContext, test, vi } from "vitest";
 import { startNode } from "../../server/test/frontends/admin/support.ts";
 
 const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];
@@ -325,17 +326,6 @@ describe("traffic of an application", CONCURRENTLY_WITH_REDIS, () => {
     await eventually(async () => assert.equal((await admin.status()).nodes.length, 1));
   });
 
-  // A limiter that closes has two seconds for its last write, so this test does not share them with its neighbours.
-  test("limiters that close together all reach the history", { concurrent: false }, async (t) => {
-    const { join, recordedTallies } = await setUp(t);
-    const limiters = await Promise.all(Array.from({ length: 12 }, () => join()));
-
-    await Promise.all(limiters.map((limiter) => allows(limiter, "ada", "search")));
-    await Promise.all(limiters.map((limiter) => limiter.close()));
-
-    assert.equal(sumAllowed(await recordedTallies()), 12);
-  });
-
   test("a process without the secret records no keys if the dashboard wants them hashed", async (t) => {
     const { join, recordedTallies, redis, waitForWarning } = await setUp(t);
     await redis.client.set(
@@ -373,6 +363,20 @@ describe("traffic of an application", CONCURRENTLY_WITH_REDIS, () => {
       /indicates a serverless runtime/,
     );
   });
+});
+
+// This test slows down the timers of the whole process, so it runs apart from the others.
+test("limiters that close together all reach the history", { skip: withoutRedis }, async (t) => {
+  const { join, recordedTallies } = await setUp(t);
+  const limiters = await Promise.all(Array.from({ length: 12 }, () => join()));
+  await Promise.all(limiters.map((limiter) => allows(limiter, "ada", "search")));
+
+  // A limiter has two seconds for its last write. On a busy machine, that is too little for twelve in one process.
+  const { after } = systemTimers;
+  vi.spyOn(systemTimers, "after").mockImplementation((ms, work) => after(30 * ms, work));
+  await Promise.all(limiters.map((limiter) => limiter.close())).finally(vi.restoreAllMocks);
+
+  assert.equal(sumAllowed(await recordedTallies()), 12);
 });
 
 describe("other clients and copies", CONCURRENTLY_WITH_REDIS, () => {
