@@ -371,7 +371,7 @@ test("limiters that close together all reach the history", { skip: withoutRedis 
   const limiters = await Promise.all(Array.from({ length: 12 }, () => join()));
   await Promise.all(limiters.map((limiter) => allows(limiter, "ada", "search")));
 
-  // A limiter has two seconds for its last write. On a busy machine, that is too little for twelve in one process.
+  // A limiter has eight seconds for its last write. On a very busy machine, twelve in one process need longer.
   const { after } = systemTimers;
   vi.spyOn(systemTimers, "after").mockImplementation((ms, work) => after(30 * ms, work));
   await Promise.all(limiters.map((limiter) => limiter.close())).finally(vi.restoreAllMocks);
