@@ -38,7 +38,7 @@ export interface RateLimitOptions<Name extends string = string>
   ) => unknown;
   /**
    * Called once, when the response has been sent or its connection has closed. Return true to refund the request.
-   * `res.writableFinished` is true if the response was sent. Not for policies with a concurrency limit.
+   * `res.writableFinished` is true if the response was sent.
    */
   readonly refundWhen?: RefundWhen<(req: Request, res: Response) => boolean, Name>;
 }
