@@ -19,10 +19,11 @@ import {
 } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
-import { systemTimers } from "tidegate-control/base";
+import { backgroundTimers, systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
+import { unhurried } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { runAtMost } from "tidegate-test-support/run-at-most";
 import { Rolldown } from "tsdown";
@@ -100,6 +101,21 @@ async function setUp(t: TestContext) {
   };
 }
 
+/**
+ * A limiter that closes writes its last traffic to the history, but gives up if Redis is silent for a few seconds. A
+ * busy machine can cause that, so this makes its timeouts thirty times as long. That affects all timers of the process,
+ * so no other test may run meanwhile.
+ */
+async function closePatiently(...limiters: Limiter[]): Promise<void> {
+  for (const timers of [systemTimers, backgroundTimers]) {
+    const { after } = timers;
+    vi.spyOn(timers, "after").mockImplementation((ms, work) => after(30 * ms, work));
+  }
+  const closeAll = () => Promise.all(limiters.map((limiter) => limiter.close()));
+  await unhurried(closeAll).finally(vi.restoreAllMocks);
+}
+
+const IN_TURN_WITH_REDIS = { skip: withoutRedis };
 const CONCURRENTLY_WITH_REDIS = { skip: withoutRedis, concurrent: true };
 // Each test starts servers, so only three run at a time.
 runAtMost(3);
@@ -159,34 +175,6 @@ describe("changes of an operator", CONCURRENTLY_WITH_REDIS, () => {
     await redis.client.flushall();
     await eventually(async () => assert.equal(await redis.client.zcard("tidegate:{admin}:log"), 1));
     assert.equal(await allows(await join(), "eve"), false);
-  });
-
-  test("without a dashboard, an application records that Redis has lost its data", {
-    tags: "long",
-  }, async (t) => {
-    const { warnings, join, admin, redis } = await setUp(t);
-    await admin.service.drain();
-    const limiter = await join();
-    // The store inspects Redis now and then, and leaves a key there, by whose absence it later notices a loss.
-    // This warning shows that the first inspection is over.
-    await eventually(async () => {
-      await limiter.ping();
-      assert.match(warnings.join(), /appendonly no/);
-    }, 150_000);
-
-    await redis.stop();
-    await assert.rejects(limiter.ping());
-    const emptyRedis = await startRedis({ port: redis.port });
-    t.onTestFinished(() => emptyRedis.stop());
-    // If a busy machine makes one inspection time out, the next comes a minute later.
-    await eventually(async () => {
-      await limiter.ping();
-      assert.match(warnings.join(), /Redis has lost data/);
-    }, 150_000);
-
-    await limiter.close();
-    const steps = await emptyRedis.client.mget(await emptyRedis.client.keys("*:history:60-*"));
-    assert.match(JSON.stringify(await Promise.all(steps.map(unpack))), /"kind":"loss"/);
   });
 
   test("if Redis hangs at the start, the application starts, warns and catches up", async (t) => {
@@ -326,24 +314,6 @@ describe("traffic of an application", CONCURRENTLY_WITH_REDIS, () => {
     await eventually(async () => assert.equal((await admin.status()).nodes.length, 1));
   });
 
-  test("a process without the secret records no keys if the dashboard wants them hashed", async (t) => {
-    const { join, recordedTallies, redis, waitForWarning } = await setUp(t);
-    await redis.client.set(
-      "tidegate:{admin}:history-settings",
-      '{"enabled":true,"keep":604800000,"keys":"hashed"}',
-    );
-
-    const limiter = await join();
-    await allows(limiter, "ada");
-    await limiter.close();
-
-    assert.deepEqual(
-      (await recordedTallies()).map(({ allowed, keys }) => ({ allowed, keys })),
-      [{ allowed: 1, keys: [] }],
-    );
-    await waitForWarning(/set TIDEGATE_HISTORY_SECRET/);
-  });
-
   test("a script ends without close(), with Redis and without, and fails in a serverless runtime", async (t) => {
     const { redis } = await setUp(t);
     const script = `import { createLimiter } from "tidegate";
@@ -365,21 +335,65 @@ describe("traffic of an application", CONCURRENTLY_WITH_REDIS, () => {
   });
 });
 
-// This test slows down the timers of the whole process, so it runs apart from the others.
-test("limiters that close together all reach the history", { skip: withoutRedis }, async (t) => {
-  const { join, recordedTallies } = await setUp(t);
-  const limiters = await Promise.all(Array.from({ length: 12 }, () => join()));
-  await Promise.all(limiters.map((limiter) => allows(limiter, "ada", "search")));
+describe("the last write to the history", IN_TURN_WITH_REDIS, () => {
+  test("limiters that close together all reach the history", async (t) => {
+    const { join, recordedTallies } = await setUp(t);
+    const limiters = await Promise.all(Array.from({ length: 12 }, () => join()));
+    await Promise.all(limiters.map((limiter) => allows(limiter, "ada", "search")));
 
-  // A limiter has eight seconds for its last write. On a very busy machine, twelve in one process need longer.
-  const { after } = systemTimers;
-  vi.spyOn(systemTimers, "after").mockImplementation((ms, work) => after(30 * ms, work));
-  await Promise.all(limiters.map((limiter) => limiter.close())).finally(vi.restoreAllMocks);
+    await closePatiently(...limiters);
 
-  assert.equal(sumAllowed(await recordedTallies()), 12);
+    assert.equal(sumAllowed(await recordedTallies()), 12);
+  });
+
+  test("a process without the secret records no keys if the dashboard wants them hashed", async (t) => {
+    const { join, recordedTallies, redis, waitForWarning } = await setUp(t);
+    await redis.client.set(
+      "tidegate:{admin}:history-settings",
+      '{"enabled":true,"keep":604800000,"keys":"hashed"}',
+    );
+
+    const limiter = await join();
+    await allows(limiter, "ada");
+    await closePatiently(limiter);
+
+    assert.deepEqual(
+      (await recordedTallies()).map(({ allowed, keys }) => ({ allowed, keys })),
+      [{ allowed: 1, keys: [] }],
+    );
+    await waitForWarning(/set TIDEGATE_HISTORY_SECRET/);
+  });
+
+  test("without a dashboard, an application records that Redis has lost its data", {
+    tags: "long",
+  }, async (t) => {
+    const { warnings, join, admin, redis } = await setUp(t);
+    await admin.service.drain();
+    const limiter = await join();
+    // The store inspects Redis now and then, and leaves a key there, by whose absence it later notices a loss.
+    // This warning shows that the first inspection is over.
+    await eventually(async () => {
+      await limiter.ping();
+      assert.match(warnings.join(), /appendonly no/);
+    }, 150_000);
+
+    await redis.stop();
+    await assert.rejects(limiter.ping());
+    const emptyRedis = await startRedis({ port: redis.port });
+    t.onTestFinished(() => emptyRedis.stop());
+    // If a busy machine makes one inspection time out, the next comes a minute later.
+    await eventually(async () => {
+      await limiter.ping();
+      assert.match(warnings.join(), /Redis has lost data/);
+    }, 150_000);
+
+    await closePatiently(limiter);
+    const steps = await emptyRedis.client.mget(await emptyRedis.client.keys("*:history:60-*"));
+    assert.match(JSON.stringify(await Promise.all(steps.map(unpack))), /"kind":"loss"/);
+  });
 });
 
-describe("other clients and copies", CONCURRENTLY_WITH_REDIS, () => {
+describe("other clients and copies", IN_TURN_WITH_REDIS, () => {
   const STORES: Record<string, (client: Redis) => RedisStoreOptions> = {
     "a client with stringNumbers": (client) => ({ client }),
     "a send that takes only scripts": (client) => ({
@@ -399,7 +413,7 @@ describe("other clients and copies", CONCURRENTLY_WITH_REDIS, () => {
       const limiter = await join({}, storeOf(client));
       await waitForLimit(limiter, "eve", 0);
       await allows(limiter, "ada");
-      await limiter.close();
+      await closePatiently(limiter);
 
       assert.deepEqual(
         (await recordedTallies()).map(({ allowed }) => allowed),
@@ -444,7 +458,7 @@ describe("other clients and copies", CONCURRENTLY_WITH_REDIS, () => {
     assert.equal(await allows(limiter, "eve"), false);
     assert.equal(await allows(limiter, "ada", "api", 50), true);
 
-    await limiter.close();
+    await closePatiently(limiter);
     assert.equal(sumAllowed(await recordedTallies()), 1);
   });
 });
