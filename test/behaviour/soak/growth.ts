@@ -19,8 +19,10 @@ const ALLOWED_GROWTH = {
   "open files and sockets": 12,
   "handles and timers": 24,
   files: 4,
-  // A file of counts grows by 8 MiB before it is replaced.
+  // A database grows by 8 MiB of counts before a snapshot replaces them.
   "largest folder, MiB": 9,
+  // Deleting the replaced counts fills SQLite's write-ahead log at once. It is cut back only if it exceeds 16 MiB.
+  "largest log, MiB": 16,
   "data, MiB": 3,
   "rows, MiB": 1,
   connections: 4,
@@ -61,22 +63,33 @@ export async function readProcess({ pid, log }: TidegateProcess): Promise<Gauges
   };
 }
 
-/** Reads the data directories of all services. */
+/** Reads the data directories of all services. A folder is measured without its write-ahead log. */
 export function readFolders(directory: string): Gauges {
-  const folders = readdirSync(directory).map((name) => fileSizesIn(join(directory, name)));
+  const folders = readdirSync(directory).map((name) => filesIn(join(directory, name)));
+  const largestMib = (select: (file: SizedFile) => boolean) =>
+    Math.max(0, ...folders.map((files) => bytesOf(files.filter(select)))) / MIB;
+
   return {
     files: folders.flat().length,
-    "largest folder, MiB": Math.max(0, ...folders.map(sumOf)) / MIB,
+    "largest folder, MiB": largestMib((file) => !isLog(file)),
+    "largest log, MiB": largestMib(isLog),
   };
 }
 
-const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, number) => sum + number, 0);
+interface SizedFile {
+  readonly path: string;
+  readonly bytes: number;
+}
+
+const isLog = ({ path }: SizedFile) => path.endsWith("-wal");
+const bytesOf = (files: readonly SizedFile[]) => files.reduce((sum, { bytes }) => sum + bytes, 0);
 
 /** Skips a file that a running node deletes after the listing. */
-function fileSizesIn(folder: string): number[] {
-  return readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .map((path) => statSync(join(folder, path), { throwIfNoEntry: false }))
-    .flatMap((file) => (file?.isFile() ? [file.size] : []));
+function filesIn(folder: string): SizedFile[] {
+  return readdirSync(folder, { recursive: true, encoding: "utf8" }).flatMap((path) => {
+    const stats = statSync(join(folder, path), { throwIfNoEntry: false });
+    return stats?.isFile() ? [{ path, bytes: stats.size }] : [];
+  });
 }
 
 /** With fewer samples, a single one decides a median, and the run is still warming up. */
