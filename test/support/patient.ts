@@ -13,7 +13,8 @@ import { SqlStore } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
 const LONGEST_MS = 1_000;
 /** A timeout passes in steps, each with its own timer. */
 const LONGEST_STEP_MS = LONGEST_MS / STEPS;
-const FACTOR = 30;
+/** How many times as long an extended timeout lasts. */
+export const EXTENSION_FACTOR = 30;
 
 /** Returns policies with the longest timeout, which allow nothing after it. */
 export function patient<Name extends string>(
@@ -50,7 +51,7 @@ export function unhurried<T>(work: () => Promise<T>): Promise<T> {
 /** A timer does not know its purpose, so a timeout is recognised by its length. */
 function extend(delayMs: number): number {
   const isTimeout = delayMs === LONGEST_MS || delayMs === LONGEST_STEP_MS;
-  return isTimeout ? FACTOR * delayMs : delayMs;
+  return isTimeout ? EXTENSION_FACTOR * delayMs : delayMs;
 }
 
 function extendTimers() {
@@ -80,7 +81,7 @@ function extendRowWaits() {
 function extendLockHolding() {
   const { findStuck } = LockHolders.prototype;
   LockHolders.prototype.findStuck = function (holders, from, to) {
-    return findStuck.call(this, holders, from / FACTOR, to / FACTOR);
+    return findStuck.call(this, holders, from / EXTENSION_FACTOR, to / EXTENSION_FACTOR);
   };
   return () => Object.assign(LockHolders.prototype, { findStuck });
 }

@@ -23,7 +23,7 @@ import { backgroundTimers, systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
-import { unhurried } from "tidegate-test-support/patient";
+import { EXTENSION_FACTOR, unhurried } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { runAtMost } from "tidegate-test-support/run-at-most";
 import { Rolldown } from "tsdown";
@@ -103,13 +103,13 @@ async function setUp(t: TestContext) {
 
 /**
  * A limiter that closes writes its last traffic to the history, but gives up if Redis is silent for a few seconds. A
- * busy machine can cause that, so this makes its timeouts thirty times as long. That affects all timers of the process,
- * so no other test may run meanwhile.
+ * busy machine can cause that, so this extends its timeouts. That affects all timers of the process, so no other test
+ * may run meanwhile.
  */
 async function closePatiently(...limiters: Limiter[]): Promise<void> {
   for (const timers of [systemTimers, backgroundTimers]) {
     const { after } = timers;
-    vi.spyOn(timers, "after").mockImplementation((ms, work) => after(30 * ms, work));
+    vi.spyOn(timers, "after").mockImplementation((ms, work) => after(EXTENSION_FACTOR * ms, work));
   }
   const closeAll = () => Promise.all(limiters.map((limiter) => limiter.close()));
   await unhurried(closeAll).finally(vi.restoreAllMocks);
