@@ -4,6 +4,9 @@
 // the second quarter of the samples to the last.
 
 import assert from "node:assert/strict";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
 import {
   type Booking,
@@ -12,7 +15,7 @@ import {
   type KeyAccount,
   rangeOf,
 } from "./accounts.ts";
-import { trendsOf } from "./growth.ts";
+import { MIB, readFolders, trendsOf } from "./growth.ts";
 
 const CALM = { slowestMs: 10 };
 
@@ -135,4 +138,25 @@ test("the sixths show a growth that is within the margin", () => {
   const sixths = [0.1, 0.4, 0.7, 1, 1.3, 1.6];
 
   assert.deepEqual(trendsOf(samples), [{ name: "heap, MiB", sixths, isFlat: true }]);
+});
+
+test("a database or its write-ahead log that keeps growing is a leak", () => {
+  const directory = temporaryFolder("soak");
+  mkdirSync(join(directory, "node"));
+
+  /** Takes one sample for each quarter of a run, and returns the names of the gauges that are not flat. */
+  function leaksOf(file: string, mibPerQuarter: number) {
+    const path = join(directory, "node", file);
+    const samples = [0, 1, 2, 3].map((quarter) => {
+      writeFileSync(path, Buffer.alloc(quarter * mibPerQuarter * MIB));
+      return readFolders(directory);
+    });
+    return trendsOf(samples).flatMap(({ name, isFlat }) => (isFlat ? [] : [name]));
+  }
+
+  // From the second quarter to the last, a database may grow by 9 MiB, and a log by 16 MiB.
+  assert.deepEqual(leaksOf("counts.db", 4), []);
+  assert.deepEqual(leaksOf("counts.db", 5), ["largest folder, MiB"]);
+  assert.deepEqual(leaksOf("counts.db-wal", 8), []);
+  assert.deepEqual(leaksOf("counts.db-wal", 9), ["largest log, MiB"]);
 });
