@@ -216,7 +216,7 @@ for (const kind of Object.keys(LIMITERS)) {
       assert.deepEqual(pauses, []);
     });
 
-    test("trap 61: a pause beyond the maximum is cut and reported, and the call is not retried", async (t) => {
+    test("a pause beyond the maximum is cut and reported, and the call is not retried", async (t) => {
       const { fetch, url, pauses, reports, answerAll } = await setUp(t, kind);
       answerAll(429, { "Retry-After": 900_000 });
 
@@ -292,7 +292,7 @@ describe("retries of limitFetch", { concurrent: true }, () => {
     assert.deepEqual(pauses, [1_000, 2_000, 4_000]);
   });
 
-  test("trap 64: a call has its retries, although an equal one has given up", async (t) => {
+  test("a call has its retries, although an equal one has given up", async (t) => {
     const { fetch, url, calls, answerAll } = await setUp(t, "client", { retries: 1 });
     answerAll(429, { "Retry-After-Ms": 5 });
 

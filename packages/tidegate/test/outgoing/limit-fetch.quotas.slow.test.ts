@@ -99,7 +99,7 @@ for (const { rate, servers } of [
   { rate: "2/s", servers: SERVERS },
 ] as const)
   for (const [name, createApi] of Object.entries(servers))
-    test(`trap 70: a policy of ${rate} uses 85 % of the quota, without a denial: ${name}`, async () => {
+    test(`a policy of ${rate} uses 85 % of the quota, without a denial: ${name}`, async () => {
       const { served, denied } = await callForFourMinutes(createApi(), { rate });
       assert.ok(served >= MIN_SERVED, `${served} calls`);
       assert.equal(denied, 0);

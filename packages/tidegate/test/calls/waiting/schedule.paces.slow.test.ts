@@ -77,7 +77,7 @@ function create(
 
 for (const storage of STORAGES) {
   describe(`in ${storage}`, () => {
-    test("trap 65: jobs that time out use up no turns", async () => {
+    test("jobs that time out use up no turns", async () => {
       const { timer, starts, scheduleWithTimeout } = create(storage, [pace("10/s"), FIVE_PERMITS]);
 
       // 15 jobs a second arrive for 10 s, which is more than the pace.
