@@ -27,7 +27,7 @@ spec:
     metadata:
       labels: {{- include "tidegate.labels" . | nindent 8 }}
       annotations:
-        # Pods reload policies and access. Other settings change this value, which starts new pods.
+        # Pods reload policies, access, and the rules for proxies. Other settings change this value, and start new pods.
         checksum/settings: {{ list $fixed $counts.redisUrl (include "tidegate.tokenVariables" .) | toJson | sha256sum }}
         # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data

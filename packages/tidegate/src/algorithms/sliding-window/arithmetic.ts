@@ -8,7 +8,7 @@
 // - It can allow too much. An aligned window allows at most the limit L, but a burst at the end of a window and another
 //   a window later get 2 L - 1.
 // - It can deny for up to one window longer than a log would, because a burst at the start of a window fades only
-//   during the next one. A key that sends requests all the time gets L minus one cost per window.
+//   during the next one. A key that sends requests all the time gets up to one cost less than L per window.
 //
 // If the clock is stepped back by more than a window, the count of the current window stays, units of the previous one
 // may become free, and no key is locked out for more than one extra window.
