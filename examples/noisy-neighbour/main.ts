@@ -8,9 +8,10 @@ import { startRedis } from "../nodes/start-redis.ts";
 const policy = {
   coordination: "central",
   limits: [fixedWindow({ limit: 1_000, window: "1h", start: "first-request" })],
-  // Here, all six processes share one machine, and an exact count matters more than a quick answer.
+  // Here, all six processes share one machine, so Redis may need longer than usual.
   timeout: "1s",
-  onStoreFailure: "deny",
+  // If Redis fails, no tenant is denied.
+  onStoreFailure: "allow",
 } as const;
 
 console.log(

@@ -6,8 +6,10 @@ import { rejectPlaceholder } from "./options/placeholder.ts";
 import { type FieldName, invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { asRecord } from "./platform/untyped.ts";
+import { APPLICATION_DEFAULTS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
+import { UNTIL_BACK } from "./runtime/warnings.ts";
 import { PostgresDatabase } from "./stores/sql/postgres-database.ts";
 import { PostgresTable } from "./stores/sql/postgres-statements.ts";
 import { SqlStore } from "./stores/sql/sql-store.ts";
@@ -31,8 +33,7 @@ const TABLE_NAME = /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,54}$/;
 const MESSAGES = {
   back: "PostgreSQL is available again: limits are enforced.",
   unavailable: (_node: string, reason: string | undefined) =>
-    `Limits are not enforced as configured: PostgreSQL is unavailable (${reason}). Until it is back, each policy ` +
-    "follows its onStoreFailure setting; by default, each process counts the whole limit in its memory.",
+    `Limits are not enforced as configured: PostgreSQL is unavailable (${reason}). ${UNTIL_BACK}`,
 };
 
 /**
@@ -46,10 +47,8 @@ const MESSAGES = {
 export function postgresStore(options: PostgresStoreOptions): Store {
   const database = new PostgresDatabase(buildPoolConfig(options), validateTable(options.table));
 
-  // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
-  const defaults = { timeout: database.timeoutMs, onStoreFailure: "local" } as const;
   const store = shareStore(new SqlStore(database), {
-    defaults,
+    defaults: APPLICATION_DEFAULTS,
     messages: MESSAGES,
     cacheDenials: options.cacheDenials,
   });

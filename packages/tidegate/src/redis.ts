@@ -3,6 +3,7 @@
 import { shareStore } from "./coordination/share-store.ts";
 import { invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
+import { APPLICATION_DEFAULTS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { StoreLink } from "./ports/shared-store.ts";
 import { outsideRequest } from "./runtime/outside-request.ts";
@@ -39,6 +40,7 @@ export type { RedisStoreOptions } from "./stores/redis/store-options.ts";
 
 /**
  * Creates a store on Redis 6.2 or later, or Valkey. Limiters with the same Redis, prefix and policies share counts.
+ * Its policies have the defaults `timeout: "250ms"` and `onStoreFailure: "local"`.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const store = redisStore({ url: "redis://127.0.0.1:6379" });
@@ -68,6 +70,7 @@ export function redisStore(options: RedisStoreOptions): Store {
   };
 
   const shared = shareStore(store, {
+    defaults: APPLICATION_DEFAULTS,
     cacheDenials: options.cacheDenials,
     current: reopenIfClosed,
     link: store.isServerless ? undefined : link,

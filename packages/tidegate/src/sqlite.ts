@@ -4,9 +4,11 @@ import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { shareStore } from "./coordination/share-store.ts";
 import { optionError, validateOptions } from "./options/options.ts";
+import { APPLICATION_DEFAULTS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { createWallClock } from "./runtime/system-clock.ts";
+import { UNTIL_BACK } from "./runtime/warnings.ts";
 import { SqlStore } from "./stores/sql/sql-store.ts";
 import { SqliteDatabase } from "./stores/sql/sqlite-database.ts";
 
@@ -21,7 +23,8 @@ export interface SqliteStoreOptions extends SharedStoreOptions {
 
 /**
  * Creates a store in a file of SQLite. Limiters with the same directory and policies share counts, also across
- * processes and restarts. The default `timeout` of its policies is 250 ms. The file closes with the last limiter.
+ * processes and restarts. Its policies have the defaults `timeout: "250ms"` and `onStoreFailure: "local"`. The file
+ * closes with the last limiter.
  * @throws TidegateError INVALID_OPTION if `directory` is the path of a file.
  * @example
  * const store = sqliteStore({ directory: "limits" });
@@ -33,7 +36,7 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
 
   const database = new SqliteDatabase(path, createWallClock());
   const store = shareStore(new SqlStore(database), {
-    defaults: { timeout: database.timeoutMs },
+    defaults: APPLICATION_DEFAULTS,
     messages: createOutageMessages(path),
     cacheDenials: options.cacheDenials,
   });
@@ -59,7 +62,6 @@ function createOutageMessages(path: string) {
   return {
     back: `${path} is available again: limits are enforced.`,
     unavailable: (_node: string, reason: string | undefined) =>
-      `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, each policy follows ` +
-      "its onStoreFailure setting; the default allows all requests.",
+      `Limits are not enforced as configured: ${path} is unavailable (${reason}). ${UNTIL_BACK}`,
   };
 }

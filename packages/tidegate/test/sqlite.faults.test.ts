@@ -108,7 +108,7 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
 
   const writer = await startWriter(context, file);
   writer.kill("SIGSTOP");
-  while (reasons.length === 0) assert.equal((await limiter.check(request)).source, "fail-open");
+  while (reasons.length === 0) assert.equal((await limiter.check(request)).source, "fallback");
   assert.match(`${reasons[0]}`, /timeout of 250 ms/);
 
   writer.kill("SIGKILL");

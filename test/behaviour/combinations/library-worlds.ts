@@ -123,7 +123,6 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
     const store = asShared(
       new SqlStore({
         name: database.name,
-        timeoutMs: database.timeoutMs,
         close: () => database.close?.(),
         transact(transaction) {
           const { work } = transaction;

@@ -45,7 +45,6 @@ function onClock(database: () => RowDatabase, clock: Clock) {
 
   const clocked: RowDatabase = {
     name: "the database",
-    timeoutMs: 1_000,
     transact(transaction) {
       // `work` turns the stored rows into changes. Give it only the live rows, and the time of our clock.
       const { work } = transaction;

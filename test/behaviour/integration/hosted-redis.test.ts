@@ -52,7 +52,7 @@ function open(t: TestContext, options: RedisStoreOptions) {
       eventually(async () => assert.equal(await source(key), "store")),
     expectFailure: (reason: RegExp) =>
       eventually(async () => {
-        assert.equal(await source(), "fail-open");
+        assert.equal(await source(), "fallback");
         assert.match(warnings.join(), reason);
       }),
   };

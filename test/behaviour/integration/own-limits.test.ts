@@ -78,7 +78,7 @@ test("each part has a decision while the store is down", async (context) => {
     store: redisStore({ url: "redis://127.0.0.1:1" }),
     telemetry: { onWarning() {} },
     policies: {
-      open: { limits: LIMIT_OF_5 },
+      open: { limits: LIMIT_OF_5, onStoreFailure: "allow" },
       own: { limits: LIMIT_OF_2, onStoreFailure: "local" },
     },
   });

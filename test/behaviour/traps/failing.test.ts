@@ -28,7 +28,7 @@ const POLICIES = {
   deny: { limits, onStoreFailure: "deny" },
   local: { limits, onStoreFailure: "local" },
   // Opens the circuit and tests the connection, without touching the counts of the others.
-  opener: { limits },
+  opener: { limits, onStoreFailure: "allow" },
 } as const;
 /** Each of these policies is named after its `onStoreFailure`. */
 const FAILURE_POLICIES = ["allow", "deny", "local"] as const;

@@ -1,6 +1,6 @@
 // The page of a policy: its traffic, its limits, its top keys and its overrides.
 
-import { DENIAL_WORDS } from "../../src/base/words.ts";
+import { DENIAL_WORDS, OUTAGE_EFFECTS } from "../../src/base/words.ts";
 import type { RankedKey } from "../../src/node/history-resources.ts";
 import type { ServiceStatus } from "../../src/node/reports/status-resources.ts";
 import type { PolicyEntry } from "../../src/node/resources.ts";
@@ -111,10 +111,24 @@ function LimitsCard({ policy }: { policy: PolicyEntry }) {
       )}
       <ReachNotice code={policy.code} />
       {policy.planSummaries && <Facts of={Object.fromEntries(planFacts)} />}
+      <OutageRule policy={policy} />
       {policy.definition.shadow && (
         <p class="notice warn">Shadow mode: these limits deny nothing.</p>
       )}
     </Card>
+  );
+}
+
+/** Shows what happens if Redis fails. The defaults of an application differ from those of the service. */
+function OutageRule({ policy }: { policy: PolicyEntry }) {
+  const { timeoutMs, onStoreFailure, definition } = policy;
+  if (onStoreFailure === undefined || definition.shadow) return null;
+
+  return (
+    <p class="muted">
+      If Redis does not answer within {timeoutMs} ms, this policy{" "}
+      {OUTAGE_EFFECTS[onStoreFailure].singular} (<code>onStoreFailure: {onStoreFailure}</code>).
+    </p>
   );
 }
 

@@ -70,3 +70,11 @@ export function printable(text: string): string {
 export function escapeUnicode(text: string): string {
   return text.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
+
+/** The effect of each onStoreFailure, as the rest of a sentence about one policy or several. */
+export const OUTAGE_EFFECTS = {
+  allow: { singular: "allows all requests", plural: "allow all requests" },
+  deny: { singular: "denies all requests", plural: "deny all requests" },
+  local: { singular: "is counted by each node alone", plural: "are counted by each node alone" },
+  share: { singular: "is divided among the nodes", plural: "are divided among the nodes" },
+};

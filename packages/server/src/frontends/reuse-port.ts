@@ -1,9 +1,9 @@
 // The demands of `reusePort`. The kernel gives each connection to any of the services, so all must answer alike.
 
 import type { FieldProblem } from "tidegate/internal/options";
+import { needsStore } from "tidegate/internal/options";
 import type { ProposedPolicy } from "tidegate-control";
 import type { Feature } from "../config/loading.ts";
-import { needsStore } from "../node/store/store-settings.ts";
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
 import type { CommonSettings } from "./frontend.ts";
 

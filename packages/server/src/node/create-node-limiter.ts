@@ -2,11 +2,11 @@
 
 import { type Clock, createLimiter, fixedWindow, type Limiter } from "tidegate";
 import type { AnyStore, Timer } from "tidegate/internal";
+import { needsStore } from "tidegate/internal/options";
 import { wrapStore } from "tidegate/internal/service";
 import type { ServiceTelemetry, SharedClock } from "tidegate-control";
 import type { NodeSettings } from "./node-settings.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
-import { needsStore } from "./store/store-settings.ts";
 
 /** What the node has opened for its limiter. */
 export interface LimiterParts {
@@ -48,7 +48,8 @@ export async function createNodeLimiter(
       expectedNodes: settings.expectedNodes,
       region: settings.region,
       maxBytes: keepsOwnCounts ? settings.maxMemory : undefined,
-      store: wrapStore(store),
+      // The service does not take the defaults of an application: its proxies give up early, and it fails open.
+      store: wrapStore(store.isShared ? { ...store, defaults: undefined } : store),
       gossip: gossip?.limiterOption,
       telemetry,
       clock,

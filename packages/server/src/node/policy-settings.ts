@@ -2,7 +2,7 @@
 // other settings.
 
 import type { PolicyOptions } from "tidegate";
-import { didYouMean, show } from "tidegate/internal/options";
+import { didYouMean, needsStore, show } from "tidegate/internal/options";
 import type { PolicySource } from "tidegate-control";
 import {
   checkPolicy,
@@ -20,12 +20,7 @@ import { fileName } from "../config/file-name.ts";
 import type { Feature, Loading } from "../config/loading.ts";
 import type { SettingPath } from "../config/settings.ts";
 import { warnAboutPolicy } from "./policy-warnings.ts";
-import {
-  coordinationOf,
-  coordinationsOf,
-  needsStore,
-  type StoreSettings,
-} from "./store/store-settings.ts";
+import { coordinationOf, coordinationsOf, type StoreSettings } from "./store/store-settings.ts";
 
 const EXAMPLE = `{ api: { limits: [${LIMIT_EXAMPLE}] } }`;
 /** Most policies to list in an error message. */

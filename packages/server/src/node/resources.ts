@@ -3,7 +3,7 @@
 // gets a name in that document.
 
 import type { Limit } from "tidegate";
-import { COORDINATIONS } from "tidegate/internal/options";
+import { COORDINATIONS, FAILURE_ANSWERS } from "tidegate/internal/options";
 import type { Grant } from "tidegate/internal/service";
 import { CHANGE_KINDS, type PolicyEdits } from "tidegate-control";
 import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
@@ -233,6 +233,17 @@ const policyEntry = resource("Policy", {
   name: text(),
   coordination: v.picklist(COORDINATIONS),
   definition: policyDefinition,
+  timeoutMs: v.optional(
+    count(
+      "How long a check waits for Redis: the `timeout` of the definition, or the default that applies. It is " +
+        "absent if the policy does not use Redis.",
+    ),
+  ),
+  onStoreFailure: optionalOf(
+    v.picklist(FAILURE_ANSWERS),
+    "The answer if Redis does not respond in that time: that of the definition, or the default that applies. " +
+      "It is absent if the policy does not use Redis.",
+  ),
   summary: text(
     'The standard limits of the policy in words, such as "burst of 100, refilled at 10/s".',
   ),

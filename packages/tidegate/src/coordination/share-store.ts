@@ -35,7 +35,7 @@ export interface ShareOptions
 const NO_HOOKS = {};
 
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
-  const { defaults = {}, link, messages, current = () => remote } = options;
+  const { defaults, link, messages, current = () => remote } = options;
   const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
 
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.

@@ -1,6 +1,7 @@
 // The results of a limiter's calls, besides a plain decision.
 
 import type { AlgorithmName } from "../algorithms/algorithms.ts";
+import type { OnStoreFailure } from "../policy/policy-options.ts";
 import type { CheckRequest } from "../policy/request.ts";
 import type { Decision, LimitStatus } from "./decision.ts";
 import type { LimitUsage } from "./usage.ts";
@@ -29,6 +30,13 @@ export interface PolicyDescription {
   readonly limits: readonly LimitDescription[];
   /** Whether the policy allows every request and only reports denials. */
   readonly shadow: boolean;
+  /**
+   * How long a check waits for the shared store: the policy's `timeout`, or the default that applies. Absent if no
+   * shared store decides these requests, and in a client of the service.
+   */
+  readonly timeoutMs?: number;
+  /** The policy's `onStoreFailure`, or the default that applies. Absent in the same cases as `timeoutMs`. */
+  readonly onStoreFailure?: OnStoreFailure;
 }
 
 /** Result of `peek`. */

@@ -81,10 +81,12 @@ export { effectText, validateOverride } from "../policy/overrides/overrides.ts";
 export { writtenLimits } from "../policy/overrides/written-limits.ts";
 export { createPolicy } from "../policy/policy.ts";
 export {
+  APPLICATION_DEFAULTS,
   COORDINATIONS,
   dependsOnNodes,
   FAILURE_ANSWERS,
   hasFallback,
+  needsStore,
   PARTITIONS,
   POLICY_OPTIONS,
 } from "../policy/policy-options.ts";

@@ -18,6 +18,7 @@ import {
   PARTITIONS,
   POLICY_OPTIONS,
   type PolicyOptions,
+  type StoreDefaults,
 } from "./policy-options.ts";
 import { readShare, resolveThresholds } from "./thresholds.ts";
 
@@ -26,7 +27,10 @@ const DEFAULT_ID_TTL_MS = 60_000;
 /** The longest time that ids and reservations are remembered: a day. */
 export const MAX_RECORD_MS = 86_400_000;
 
+/** The default timeout of the service, whose proxies give up early. */
 export const DEFAULT_TIMEOUT_MS = 50;
+/** The service fails open. In an application, the store brings defaults of its own. */
+const SERVICE_DEFAULTS: StoreDefaults = { timeout: DEFAULT_TIMEOUT_MS, onStoreFailure: "allow" };
 /** The default with `maxOvershoot`. Few checks then wait for the store, so it may be on another continent. */
 const CREDIT_TIMEOUT_MS = 500;
 /** The longest timeout. Tidegate's own Redis connection ends a call after a second anyway. */
@@ -48,6 +52,8 @@ export interface PolicyBase {
    * "gossip", and if `minCredit` asks for credit.
    */
   readonly isExact?: boolean;
+  /** Those of the application's store. Without them, the policy has the defaults of the service. */
+  readonly storeDefaults?: StoreDefaults | undefined;
   /** Returns the part of a limit that the node's region has. Only a policy with `regions` has it. */
   readonly partOf?: (limit: CompiledLimit) => CompiledLimit;
 }
@@ -73,7 +79,7 @@ export function readSettings(base: PolicyBase, limits: NamedLimits) {
     blockUs: readBlockUs([...path, "blockFor"], blockFor),
     nearShare: readShare([...path, "nearLimit"], nearLimit),
     thresholds: readThresholds(base, limits),
-    sharing: within(path, () => readSharing(settings)),
+    sharing: within(path, () => readSharing(base)),
     shadow: validateFlag([...path, "shadow"], settings.shadow),
     idTtlUs: recordUs([...path, "idTtl"], settings.idTtl, DEFAULT_ID_TTL_MS),
   };
@@ -91,11 +97,10 @@ function readThresholds(base: PolicyBase, { limits, names }: NamedLimits): numbe
 }
 
 /** Reads the settings that depend on how nodes share a count. */
-function readSharing(settings: PolicySettings) {
-  const defaultTimeoutMs = settings.maxOvershoot ? CREDIT_TIMEOUT_MS : DEFAULT_TIMEOUT_MS;
+function readSharing({ settings, storeDefaults = SERVICE_DEFAULTS }: PolicyBase) {
   const {
-    timeout = defaultTimeoutMs,
-    onStoreFailure = "allow",
+    timeout = settings.maxOvershoot ? CREDIT_TIMEOUT_MS : storeDefaults.timeout,
+    onStoreFailure = storeDefaults.onStoreFailure,
     minCredit = 0,
     partition = "full",
   } = settings;

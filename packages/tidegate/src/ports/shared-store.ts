@@ -2,7 +2,7 @@
 // shareStore() makes a SharedStore of it, by adding timeouts, circuit breakers and the coordinations.
 
 import type { Policy } from "../policy/policy.ts";
-import type { PolicyOptions } from "../policy/policy-options.ts";
+import type { StoreDefaults } from "../policy/policy-options.ts";
 import type { SteadyClock } from "./clock.ts";
 import type { PolicyStore, StoreContext, StoreProtocol } from "./store.ts";
 import type { InternalTelemetry } from "./telemetry.ts";
@@ -71,8 +71,8 @@ export function countRosters(rosters: readonly string[]): RosterCounts {
 export interface SharedStore {
   readonly isShared: true;
   readonly remote: RemoteStore;
-  /** Settings for the policies that do not set them. */
-  readonly defaults: Pick<PolicyOptions, "timeout" | "onStoreFailure">;
+  /** Settings for the policies that do not set them. Undefined for the defaults of the service. */
+  readonly defaults: StoreDefaults | undefined;
   /** Undefined unless the store is a Redis with a lasting connection. */
   readonly link: StoreLink | undefined;
   /** Opens it for one limiter. The returned function gives the store for the policies of a coordination. */

@@ -16,10 +16,14 @@ const OVERLOADED: Warning = {
   code: "TIDEGATE_OVERLOADED",
   message:
     'Calls are arriving faster than they can be decided, so some are denied with the source "overload", starting ' +
-    "with the busiest keys. Make fewer calls at once. With a database, the cause may also " +
-    'be a locked row: if many processes share a key, use Redis, or the coordination "hybrid" if the limit ' +
-    "can take credit.",
+    "with the busiest keys. Make fewer calls at once. With a database, the cause may also be a locked row: if " +
+    "many processes share a key, use Redis.",
 };
+
+/** The effect of an outage. A drop-in store has another default, because its library has a rule for errors. */
+export const UNTIL_BACK =
+  "Until it is back, onStoreFailure decides: by default, each process counts the whole limit in its memory, and " +
+  "most drop-in stores pass the error to their library.";
 
 const STORE_MESSAGES = {
   back: "The shared store is available again: limits are enforced.",
@@ -27,12 +31,9 @@ const STORE_MESSAGES = {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
     // After a timeout, the password is not the cause, because Redis rejects a wrong one at once.
     const advice = reason?.startsWith("no answer within the timeout")
-      ? "Check that the store is running, and that it is neither too busy nor too far away for the policy's timeout."
+      ? "Check that the store is running, and that it is neither too busy nor too far away for the timeout."
       : "Check that the store is running and that its URL, password and permissions are correct.";
-    return (
-      `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it is back, each policy ` +
-      `follows its onStoreFailure setting; on Redis, the default allows all requests. ${advice}`
-    );
+    return `Limits are not enforced as configured: ${store} is unavailable (${reason}). ${UNTIL_BACK} ${advice}`;
   },
 };
 

@@ -23,7 +23,11 @@ performance.now = () => {
 };
 Date.now = () => Math.floor(startDate + performance.now());
 
-const bucketPolicy = { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], timeout: "1s" };
+const bucketPolicy = {
+  limits: [tokenBucket({ capacity: 10, refill: "1/d" })],
+  timeout: "1s",
+  onStoreFailure: "allow",
+};
 const warnings = [];
 const limiter = createLimiter({
   store,

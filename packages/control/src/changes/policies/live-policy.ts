@@ -1,7 +1,7 @@
 // One compiled version of a policy, from the file or from a change. It gets its overrides before it is put in force,
 // so that no request sees it half built.
 
-import type { CoordinationName, OverrideOptions } from "tidegate";
+import type { CoordinationName, OnStoreFailure, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
 import { type CompiledPolicy, followLimits } from "tidegate/internal/options";
 import type { Steps } from "../../base/slices.ts";
@@ -35,6 +35,13 @@ export class LivePolicy {
     this.coordination = fields.coordination;
     this.compiled = fields.compiled;
     this.overrides = fields.compiled.overrides;
+  }
+
+  /** The timeout and the answer to a failure of the store, with the defaults that apply. */
+  get storeSettings(): { readonly timeoutMs: number; readonly onStoreFailure: OnStoreFailure } {
+    // All units of a policy have the same settings.
+    const { timeoutMs, onStoreFailure } = this.compiled.limits.policies[0]!;
+    return { timeoutMs, onStoreFailure };
   }
 
   *addOverridesOf(file: FilePolicy | undefined): Steps {

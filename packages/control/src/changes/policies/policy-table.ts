@@ -96,6 +96,7 @@ export class PolicyTable {
     const facts = collectPolicyFacts(policy.definition, policy.coordination);
     this.#options.telemetry.setPolicy(name, {
       ...facts,
+      onStoreFailure: policy.storeSettings.onStoreFailure,
       soft: facts.soft || policy.hasSoftOverride,
       isPublished: file?.published !== undefined,
     });

@@ -5,7 +5,7 @@
 
 import { writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { redactUrl } from "tidegate/internal/options";
+import { needsStore, redactUrl } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import { connectRedis } from "tidegate/internal/redis";
 import { systemTimers } from "tidegate-control/base";
@@ -20,7 +20,7 @@ import {
 } from "../../node/data-settings.ts";
 import { Database, type Owner } from "../../node/database/database.ts";
 import { pathsIn } from "../../node/database/database-paths.ts";
-import { needsStore, toRedisOptions } from "../../node/store/store-settings.ts";
+import { toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { failWithProblems, reportWarnings } from "../report-problems.ts";
 import { moveChanges } from "./move-changes.ts";

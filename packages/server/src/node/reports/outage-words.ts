@@ -1,10 +1,10 @@
 // The sentences in which the status describes an outage of Redis: since when, for which nodes, with what effect on the
 // policies, and why.
 
+import { needsStore } from "tidegate/internal/options";
 import { hasOutage } from "tidegate-control";
-import { listFirstNames } from "../../base/words.ts";
+import { listFirstNames, OUTAGE_EFFECTS } from "../../base/words.ts";
 import type { ServiceNode } from "../service-node.ts";
-import { needsStore } from "../store/store-settings.ts";
 import type { NodeStatus, PolicyTraffic } from "./status-resources.ts";
 
 /** Whether the caller may see a policy. */
@@ -20,14 +20,6 @@ export function describeOutage(
   if (cutOff.length > 0) return describePresentOutage(node, { nodes, cutOff }, isShown);
   return describeRecentOutage(traffic.filter(({ policy }) => isShown(policy)));
 }
-
-/** The effect of each onStoreFailure. */
-const EFFECTS = {
-  allow: { singular: "allows all requests", plural: "allow all requests" },
-  deny: { singular: "denies all requests", plural: "deny all requests" },
-  local: { singular: "is counted by each node alone", plural: "are counted by each node alone" },
-  share: { singular: "is divided among the nodes", plural: "are divided among the nodes" },
-};
 
 /** Returns the effect of an outage of Redis, and then its causes. `cutOff` has the nodes that cannot reach Redis. */
 function describePresentOutage(
@@ -63,11 +55,11 @@ function describeEffects({ control }: ServiceNode, isShown: IsShown): string {
   const affected = [...control.policies.byName].filter(
     ([name, { coordination }]) => isShown(name) && needsStore(coordination),
   );
-  const byMode = Map.groupBy(affected, ([, { definition }]): string =>
-    definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow"),
+  const byMode = Map.groupBy(affected, ([, { definition, storeSettings }]): string =>
+    definition.shadow ? "allow" : storeSettings.onStoreFailure,
   );
 
-  const effects = Object.entries(EFFECTS).flatMap(([mode, { singular, plural }]) => {
+  const effects = Object.entries(OUTAGE_EFFECTS).flatMap(([mode, { singular, plural }]) => {
     const names = byMode.get(mode)?.map(([name]) => `\`${name}\``);
     if (names === undefined) return [];
     return `${listFirstNames(names)} ${names.length > 1 ? plural : singular}`;

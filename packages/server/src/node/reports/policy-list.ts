@@ -1,7 +1,7 @@
 // The policies in force, as the admin API shows them.
 
 import type { OverrideOptions } from "tidegate";
-import { writtenLimits } from "tidegate/internal/options";
+import { needsStore, writtenLimits } from "tidegate/internal/options";
 import {
   type Change,
   defineOverride,
@@ -14,7 +14,9 @@ import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
 /** @param name must be that of a policy in force. */
 export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
-  const { definition, change, overrides, coordination } = policies.byName.get(name)!;
+  const policy = policies.byName.get(name)!;
+  const { definition, change, overrides, coordination } = policy;
+  const storeSettings = needsStore(coordination) ? policy.storeSettings : undefined;
   const plans = Object.entries(definition.plans ?? {});
 
   // The empty name stands for requests without a plan.
@@ -29,6 +31,7 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
     name,
     coordination,
     definition,
+    ...storeSettings,
     summary: summarizeLimits(definition.limits),
     difference: edits ? summarizeEdits(edits) : undefined,
     baseLimits: Object.fromEntries(baseLimits),

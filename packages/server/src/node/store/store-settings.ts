@@ -7,6 +7,7 @@ import {
   dependsOnNodes,
   didYouMean,
   invalid,
+  needsStore,
   parseRedisUrl,
   show,
   validateKeyPrefix,
@@ -119,11 +120,6 @@ export function coordinationOf(settings: StoreSettings, policy?: PolicyOptions):
 export function coordinationsOf(settings: WithPolicies, loading: Loading): CoordinationName[] {
   const all = Object.values(settings.policies).map((policy) => coordinationOf(settings, policy));
   return loading.isSet("envoy.xds") ? [...all, coordinationOf(settings)] : all;
-}
-
-/** Whether a coordination needs a store that nodes share. */
-export function needsStore(coordination: CoordinationName | undefined): boolean {
-  return coordination === "central" || coordination === "hybrid";
 }
 
 export const storeFeature = {

@@ -4,13 +4,14 @@ import type { LimitDescription, PolicyDescription } from "../../limiter.ts";
 import type { LimitSet } from "../../policy/limit-set.ts";
 import { isShadow } from "./target.ts";
 
-export function describePolicy(set: LimitSet): PolicyDescription {
+export function describePolicy(set: LimitSet, usesSharedStore = false): PolicyDescription {
   const limits = set.limits.map(({ unit }, index) => describeLimit(set, set.names[index]!, unit));
-  return Object.freeze({
-    name: set.base.name,
-    limits: Object.freeze(limits),
-    shadow: isShadow(set),
-  });
+  const description = { name: set.base.name, limits: Object.freeze(limits), shadow: isShadow(set) };
+  if (!usesSharedStore) return Object.freeze(description);
+
+  // All units of a policy have the same settings.
+  const { timeoutMs, onStoreFailure } = set.policies[0]!;
+  return Object.freeze({ ...description, timeoutMs, onStoreFailure });
 }
 
 function describeLimit(set: LimitSet, name: string, unit: string | undefined): LimitDescription {

@@ -14,16 +14,17 @@ import type {
 import { optionError, unknownName, validateWord } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
-import { asRecord } from "../../platform/untyped.ts";
 import { type CompiledPolicy, compilePolicy } from "../../policy/compile-policy.ts";
 import { validateCoordination } from "../../policy/coordination-rules.ts";
 import { type GrantName, GrantTable } from "../../policy/grants/grant-table.ts";
 import type { Grant } from "../../policy/grants/granted-window.ts";
+import type { LimitSet } from "../../policy/limit-set.ts";
 import { inheritOverrides } from "../../policy/overrides/inherit-overrides.ts";
 import { unmatchedWarning } from "../../policy/overrides/replaced-limits.ts";
 import {
   COORDINATIONS,
   type CoordinationName,
+  needsStore,
   type OverrideOptions,
   type PolicyOptions,
 } from "../../policy/policy-options.ts";
@@ -65,7 +66,7 @@ export class PolicyEntries {
   /** Tells the stores and the telemetry which policies are in force. */
   readonly #activation: Activation;
   readonly #entries = new Map<string, PolicyEntry>();
-  readonly #describeLimits = memoize(describePolicy);
+  readonly #describeLimits = memoize<LimitSet, PolicyDescription, boolean>(describePolicy);
   #defaultName: string | undefined;
   #generation = 0;
   #onEdit: EditListener | undefined;
@@ -124,7 +125,8 @@ export class PolicyEntries {
   describe(name: string, key: string | undefined, choice: LimitChoice = {}): PolicyDescription {
     if (key === undefined) {
       const entry = this.#require(name);
-      return this.#describeLimits(hasChoice(choice) ? entry.choose(choice) : entry.limits);
+      const limits = hasChoice(choice) ? entry.choose(choice) : entry.limits;
+      return this.#describeLimits(limits, this.#usesSharedStore(entry));
     }
 
     const entry = this.find(name);
@@ -133,7 +135,7 @@ export class PolicyEntries {
       plan: choice.plan,
       limits: choice.limits,
     });
-    if (fixed === undefined) return this.#describeLimits(limits);
+    if (fixed === undefined) return this.#describeLimits(limits, this.#usesSharedStore(entry));
 
     // An override blocks the key or makes it unlimited, so no limit applies.
     return { name: entry.name, limits: [], shadow: isShadow(limits) };
@@ -238,6 +240,10 @@ export class PolicyEntries {
     this.#announceEdit([`${name.policy}:${name.key}`]);
   }
 
+  #usesSharedStore({ coordination }: PolicyEntry): boolean {
+    return this.#options.shared !== undefined && needsStore(coordination);
+  }
+
   /** Unlike find(), it does not fall back on the default policy. */
   #require(name: string): PolicyEntry {
     const entry = this.#entries.get(name);
@@ -248,8 +254,8 @@ export class PolicyEntries {
   #compile(name: string, options: PolicyOptions): CompiledPolicy {
     const { region, clock, shared, warn } = this.#options;
     const coordination = this.coordinationOf(name, options);
-    const completed = shared ? withStoreDefaults(options, shared, coordination) : options;
-    const compiled = compilePolicy(name, completed, { coordination, region });
+    const storeDefaults = shared?.defaults;
+    const compiled = compilePolicy(name, options, { coordination, region, storeDefaults });
 
     // The overrides of setOverride() outlive a new version of their policy.
     const earlier = this.#entries.get(name);
@@ -292,22 +298,6 @@ export class PolicyEntries {
     const message = unknownName("policy", name, "this limiter", [...this.#entries.keys()]);
     return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
   }
-}
-
-/** If a policy uses the shared store, it gets the store's defaults for the options that it leaves out. */
-function withStoreDefaults(
-  options: PolicyOptions,
-  { defaults }: SharedStore,
-  coordination: CoordinationName,
-): PolicyOptions {
-  if (coordination !== "central" && coordination !== "hybrid") return options;
-
-  const missing = Object.entries(defaults).filter(([option]) => {
-    // The default timeout of "hybrid" is longer than that of any store.
-    if (option === "timeout" && coordination === "hybrid") return false;
-    return asRecord(options)[option] === undefined;
-  });
-  return missing.length === 0 ? options : { ...options, ...Object.fromEntries(missing) };
 }
 
 function validateOverrideArguments(key: unknown, overrides: readonly unknown[]): void {

@@ -35,7 +35,6 @@ type Failure =
 
 export class PostgresDatabase implements RowDatabase {
   readonly name = "PostgreSQL";
-  readonly timeoutMs = 250;
   readonly #commits = new PostgresCommits();
   readonly #prepared = new PreparedStatements();
   readonly #pool: PostgresPool;

@@ -10,8 +10,6 @@ export const TRANSACTION_MS = 1_000;
 export interface RowDatabase {
   /** For error messages. */
   readonly name: string;
-  /** The `timeout` of a policy that sets none. */
-  readonly timeoutMs: number;
   /** Whether the next transaction must open a connection first. */
   readonly isDisconnected?: boolean;
   /** If a crash would lose committed rows: the statement or setting that prevents it. */

@@ -61,7 +61,6 @@ const REMEDIES: readonly (readonly [pattern: RegExp, remedy: string])[] = [
 
 export class SqliteDatabase implements RowDatabase {
   readonly name = "SQLite";
-  readonly timeoutMs = 250;
   /** Undefined for a database in memory. */
   readonly #files: SqliteFiles | undefined;
   readonly #clock: Clock;

@@ -33,7 +33,6 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   vi.spyOn(Date, "now").mockImplementation(() => clock.now() / 1_000);
   const store = new SqlStore({
     name: "the database",
-    timeoutMs: TIMEOUT_MS,
     async transact({ names, toLock, work }) {
       if (database.isDown) throw new Error("no connection");
 

@@ -25,7 +25,6 @@ async function open(t: TestContext, { isLocked = (_elapsedMs: number): boolean =
   const store = asShared(
     new SqlStore({
       name: "the database",
-      timeoutMs: TIMEOUT_MS,
       async transact({ names, work }) {
         elapsedMs += TRANSACTION_MS;
         const stored = new Map([...rows].filter(([name]) => names.includes(name)));

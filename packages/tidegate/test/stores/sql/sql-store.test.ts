@@ -34,7 +34,6 @@ const policy = createPolicy("api", { limits: [fixedWindow({ limit: LIMIT, window
 /** Its transactions do nothing until the test says so. */
 class ManualDatabase implements RowDatabase {
   readonly name = "the database";
-  readonly timeoutMs = TIMEOUT_MS;
   readonly clock = createManualClock();
   readonly begun: (PromiseWithResolvers<void> & { transaction: RowTransaction })[] = [];
   readonly aborted: RowTransaction[] = [];
@@ -266,7 +265,6 @@ test("sweeps keep up with new rows, even if each transaction adds only one", asy
   let swept = 0;
   const store = new SqlStore({
     name: "the database",
-    timeoutMs: TIMEOUT_MS,
     transact({ work }): undefined {
       swept += work({ stored: new Map(), now, skipped: new Set(), holders: new Map() }).sweep;
     },
