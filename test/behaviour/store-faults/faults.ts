@@ -165,7 +165,7 @@ export const FAULTS = {
       const node = scene.open({ timeout: "30ms" });
       await eventually(() => node.limiter.ping());
       await delay();
-      assert.match(await node.warns("TIDEGATE_STORE_SLOW"), /set the policy's timeout to "\d+ms"/);
+      assert.match(await node.warns("TIDEGATE_STORE_SLOW"), /set timeout to "\d+ms"/);
     },
   }),
   flood: fault({

@@ -90,7 +90,12 @@ export {
   PARTITIONS,
   POLICY_OPTIONS,
 } from "../policy/policy-options.ts";
-export { DEFAULT_TIMEOUT_MS, MAX_RECORD_MS, MAX_TIMEOUT_MS } from "../policy/policy-settings.ts";
+export {
+  DEFAULT_TIMEOUT_MS,
+  MAX_RECORD_MS,
+  MAX_TIMEOUT_MS,
+  suggestTimeoutMs,
+} from "../policy/policy-settings.ts";
 export { readShare } from "../policy/thresholds.ts";
 
 // The kinds of decisions, and the metrics that the service shares with "tidegate/opentelemetry".

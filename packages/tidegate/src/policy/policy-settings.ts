@@ -121,6 +121,11 @@ function readSharing({ settings, storeDefaults = SERVICE_DEFAULTS }: PolicyBase)
   };
 }
 
+/** Returns a timeout that suits a store at this distance: twice the round trip, rounded up to 10 ms. */
+export function suggestTimeoutMs(roundTripMs: number): number {
+  return Math.min(Math.ceil((2 * roundTripMs) / 10) * 10, MAX_TIMEOUT_MS);
+}
+
 /** Returns 0, which allows no credit, if the option is left out. */
 function readOvershoot(value: unknown): number {
   if (value === undefined) return 0;

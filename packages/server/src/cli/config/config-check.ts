@@ -5,6 +5,7 @@ import { reasonOf } from "tidegate/internal/options";
 import { unwrapStore } from "tidegate/internal/service";
 import { systemTimers, within } from "tidegate-control/base";
 import { type Configuration, loadConfiguration } from "../../configuration.ts";
+import { checkDistance } from "../../node/store/store-distance.ts";
 import { toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { failWithProblems, reportWarnings } from "../report-problems.ts";
@@ -30,7 +31,8 @@ export async function checkConfig(
   reportWarnings(loaded.warnings, context.stderr);
 
   const { configuration, variables } = loaded;
-  if (ping) await pingRedis(configuration);
+  const distanceWarning = ping && (await pingRedis(configuration));
+  if (distanceWarning) reportWarnings([distanceWarning], context.stderr);
 
   stdout.write(`${file} is valid. \`tidegate serve --config ${file}\` would serve:\n\n`);
   stdout.write(writeTable(summarize(configuration, variables)));
@@ -53,8 +55,11 @@ function summarize(configuration: Configuration, variables: readonly string[]): 
   ];
 }
 
-/** Opens no limiter, because the running nodes would count it as one of them. */
-async function pingRedis(configuration: Configuration): Promise<void> {
+/**
+ * Throws if Redis does not answer, and returns a warning if it is too far away. Opens no limiter, because the running
+ * nodes would count it as one of them.
+ */
+async function pingRedis(configuration: Configuration): Promise<string | undefined> {
   if (configuration.store === "memory") {
     throw new CommandError(
       "--ping needs a Redis, but the store is in memory",
@@ -71,6 +76,8 @@ async function pingRedis(configuration: Configuration): Promise<void> {
     const connected = Promise.resolve(remote.connecting());
     const isConnected = await within(PING_TIMEOUT_MS, systemTimers, connected);
     if (!isConnected) throw new Error(`no answer within ${PING_TIMEOUT_MS} ms`);
+
+    return await checkDistance(configuration, remote, systemTimers);
   } catch (error) {
     throw new CommandError(
       `the store ${describeStore(configuration)} is unavailable: ${reasonOf(error)}`,

@@ -6,8 +6,10 @@ import { reasonOf } from "tidegate/internal/options";
 import { StoreCircuits } from "tidegate-control";
 import type { Infrastructure } from "../../telemetry/infrastructure.ts";
 import type { ServiceGossip } from "../peers/service-gossip.ts";
+import type { LimiterSettings } from "../policy-settings.ts";
 import { Readiness } from "../readiness.ts";
 import { createCircuitLog } from "./circuit-log.ts";
+import { checkDistance } from "./store-distance.ts";
 import { StoreWatch } from "./store-watch.ts";
 
 interface WatchedParts {
@@ -15,6 +17,7 @@ interface WatchedParts {
   /** Names the store in the log. */
   readonly storeName: string;
   readonly gossip: ServiceGossip | undefined;
+  readonly settings: LimiterSettings;
 }
 
 interface StoreHealth {
@@ -27,7 +30,7 @@ interface StoreHealth {
 }
 
 export function createStoreHealth(
-  { store, storeName, gossip }: WatchedParts,
+  { store, storeName, gossip, settings }: WatchedParts,
   { logger, timers }: Infrastructure,
 ): StoreHealth {
   const storeWatch = new StoreWatch(timers);
@@ -38,6 +41,7 @@ export function createStoreHealth(
     if (change.state !== "half-open") storeWatch.check();
   });
   const readiness = new Readiness(storeWatch, circuits, gossip);
+  let hasMeasuredDistance = false;
 
   // A single server has one unnamed circuit, which we can show as closed from the start. The nodes of a Redis Cluster
   // are unknown until the first call.
@@ -50,8 +54,19 @@ export function createStoreHealth(
         if (state === "reachable") logger.info({ store: state }, "the store is available");
         else logger.warn({ store: state, reason: reasonOf(cause) }, "the store is unavailable");
         readiness.update();
+        if (state === "reachable") void warnOfDistance();
       },
     });
+  }
+
+  /** Measures once, when Redis first answers. Later, the limiter itself warns of slow answers. */
+  async function warnOfDistance(): Promise<void> {
+    if (hasMeasuredDistance || !store.isShared || store.link === undefined) return;
+    hasMeasuredDistance = true;
+
+    // A ping that fails shows an outage, which the store's watch reports.
+    const warning = await checkDistance(settings, store.remote, timers).catch(() => undefined);
+    if (warning !== undefined) logger.warn({ warning }, "the store is too far away");
   }
 
   function stop(): void {

@@ -4,7 +4,10 @@
 
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { test } from "vitest";
 import { inDirectory, POLICIES } from "../../config/support.ts";
 import { execute, runHere } from "../support.ts";
@@ -151,6 +154,34 @@ test("--ping exits with 2 unless Redis can decide a check", {
       assert.match(stderr, error);
     }
   });
+});
+
+test("--ping and the start warn if Redis is too far away for a timeout", {
+  tags: "long",
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  const proxy = await startFaultProxy({ target: redis.port });
+  context.onTestFinished(() => proxy.stop().then(redis.stop));
+  await proxy.turn({ kind: "delay", ms: 35 });
+  const limits = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
+  const yaml = `store: redis://127.0.0.1:${proxy.port}
+policies:
+  api: { ${limits} }
+  patient: { ${limits}, timeout: 1s }
+  alone: { ${limits}, coordination: local }
+`;
+  const warning = /Redis is \d+ ms away, .* timeout of api \(50 ms\)\. .* set timeout: \d+ms/;
+
+  await inDirectory({ "a.yaml": yaml }, async (directory) => {
+    const { code, stderr } = await runHere(["config", "check", "a.yaml", "--ping"], {}, directory);
+    assert.equal(code, 0);
+    assert.match(stderr, warning);
+  });
+
+  const service = await startTidegate(yaml);
+  context.onTestFinished(service.stop);
+  await eventually(() => assert.match(service.log(), warning));
 });
 
 test("--ping fails for each node of a Cluster under redis://", {

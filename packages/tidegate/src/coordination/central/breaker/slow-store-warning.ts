@@ -1,7 +1,7 @@
 // Warns with TIDEGATE_STORE_SLOW if a store answers, but after the policy's timeout. It warns at most once a minute,
 // and only once for as long as the store's circuit breaker stays open.
 
-import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
+import { MAX_TIMEOUT_MS, suggestTimeoutMs } from "../../../policy/policy-settings.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
 
@@ -29,10 +29,13 @@ export class SlowStoreWarning {
     if (this.#mutedUntil === "circuit closes" || now < this.#mutedUntil) return;
     this.#mutedUntil = circuit.isOpen ? "circuit closes" : now + MUTED_US;
 
+    const remedy =
+      tookMs < MAX_TIMEOUT_MS
+        ? `set timeout to "${suggestTimeoutMs(tookMs)}ms", or use a closer store`
+        : "use a closer or faster one, because no timeout can be that long";
     const message =
       `The shared store answered after ${tookMs} ms. The timeout is ${this.#timeoutMs} ms, so onStoreFailure ` +
-      "applies instead. If the store is that slow or far away, set the policy's timeout to " +
-      `"${suggestTimeoutMs(tookMs)}ms", or use a closer store.`;
+      `applies instead. If the store is that slow or far away, ${remedy}.`;
     telemetry?.onWarning?.({ code: "TIDEGATE_STORE_SLOW", message });
   }
 
@@ -42,9 +45,4 @@ export class SlowStoreWarning {
       this.#mutedUntil = this.#options.clock.now() + MUTED_US;
     }
   }
-}
-
-/** Returns twice the round trip, rounded up to 10 ms. */
-function suggestTimeoutMs(tookMs: number): number {
-  return Math.min(Math.ceil((2 * tookMs) / 10) * 10, MAX_TIMEOUT_MS);
 }

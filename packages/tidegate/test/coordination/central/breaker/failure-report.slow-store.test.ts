@@ -38,7 +38,7 @@ test("a store that is always slower than the timeout causes one warning, with th
   assert.deepEqual(warningCodesOf(guarded), ["TIDEGATE_STORE_SLOW"]);
   assert.match(
     guarded.warnings[0]!.message,
-    /answered after 60 ms\. The timeout is 50 ms, .* set the policy's timeout to "120ms"/,
+    /answered after 60 ms\. The timeout is 50 ms, .* set timeout to "120ms"/,
   );
   await guarded.limiter.close();
 });
