@@ -244,7 +244,7 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     name: "override with a misspelt effect",
     text: fileWithOverrides("{ key: a, unlimted: true }"),
     problems: [
-      `5:9: ${OVERRIDES}[0] must be ${EFFECT}, got {"key":"a"}`,
+      `5:9: ${OVERRIDES}[0] must be ${EFFECT}, got { key }`,
       `5:19: unknown key "unlimted" of ${OVERRIDES}[0]; did you mean "unlimited"?`,
     ],
   },
@@ -252,14 +252,14 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     name: "override with two effects",
     text: fileWithOverrides("{ key: a, unlimited: true, blocked: true }"),
     problems: [
-      `5:9: ${OVERRIDES}[0] must be ${EFFECT}, got {"key":"a","unlimited":true,"blocked":true}`,
+      `5:9: ${OVERRIDES}[0] must be ${EFFECT}, got { key, unlimited: true, blocked: true }`,
     ],
   },
   {
     name: "override with an effect of false",
     text: fileWithOverrides("{ key: a, unlimited: false }", "{ key: b, blocked: 1 }"),
     problems: [
-      `5:9: ${OVERRIDES}[0] must be ${EFFECT}, got {"key":"a","unlimited":false}`,
+      `5:9: ${OVERRIDES}[0] must be ${EFFECT}, got { key, unlimited: false }`,
       `6:28: ${OVERRIDES}[1].blocked must be true or false, got 1`,
     ],
   },

@@ -11,6 +11,7 @@ import { identityOf, unwrapGossip, unwrapStore } from "./ports/handles.ts";
 import type { SharedStore } from "./ports/shared-store.ts";
 import type { LocalStore } from "./ports/store.ts";
 import { validateTelemetry, type Warning } from "./ports/telemetry.ts";
+import { isServerlessHost } from "./runtime/host.ts";
 import { validateClock } from "./runtime/steady-clock.ts";
 
 export interface LimiterSettings extends Omit<LimiterOptions, "store" | "gossip"> {
@@ -40,6 +41,8 @@ const OPTIONS = [
 
 const MAX_NODES = 10_000;
 const MAX_REGION_LENGTH = 64;
+
+let hasWarnedOfMissingStore = false;
 
 /** @throws TidegateError INVALID_OPTION */
 export function readSettings(options: LimiterOptions): LimiterSettings {
@@ -88,6 +91,30 @@ export function warnOfUnusedNodes(
     `expectedNodes: ${expectedNodes} has no effect, because no policy divides its limits among the nodes. Set ` +
     'onStoreFailure to "share", or leave expectedNodes out.';
   warn({ code: "TIDEGATE_NOTHING_TO_DIVIDE", message });
+}
+
+/**
+ * A serverless function that counts in memory has usually lost its store, as to a missing variable. It then hardly
+ * limits, because each instance starts with the whole limit. One warning for all limiters of the process is enough.
+ */
+export function warnOfMissingStore(
+  { shared, policies, coordination, clock, internal }: LimiterSettings,
+  warn: (warning: Warning) => void,
+): void {
+  // A test passes a clock. The service and the fallback of its client pass `internal`.
+  if (shared || clock || internal || hasWarnedOfMissingStore || !isServerlessHost()) return;
+
+  const countsAloneByDefault = Object.values(policies).some(
+    (policy) => (policy.coordination ?? coordination) === undefined,
+  );
+  if (!countsAloneByDefault) return;
+
+  hasWarnedOfMissingStore = true;
+  const message =
+    "This serverless function counts in its own memory, so each of its instances allows the whole limit, and " +
+    "forgets its counts when it ends. Pass a shared store, such as redisStore(). If your code does that, check " +
+    "that the variable with its URL is set in this deployment.";
+  warn({ code: "TIDEGATE_NO_STORE", message });
 }
 
 function validateSingleton(name: unknown): void {

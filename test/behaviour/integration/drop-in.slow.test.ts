@@ -9,6 +9,7 @@ import { ThrottlerGuard, ThrottlerModule } from "@nestjs/throttler";
 import express from "express";
 import { rateLimit } from "express-rate-limit";
 import Fastify from "fastify";
+import type { Telemetry } from "tidegate";
 import {
   type DropInOptions,
   expressRateLimitStore,
@@ -121,6 +122,29 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
 
       for (let hit = 1; hit <= LIMIT + 1; hit += 1)
         assert.equal((await fetch(url)).status, hit <= LIMIT ? 200 : 429);
+    });
+
+    test(`${name} reports to its telemetry, and names its own options in errors`, async (t) => {
+      const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
+      const events = new Set<string>();
+      const telemetry: Telemetry = {
+        onDecision: ({ source }) => events.add(source),
+        onWarning: ({ code }) => events.add(code),
+      };
+      const options = { store, prefix: "reported", onStoreFailure: "local", telemetry } as const;
+
+      const url = await start(t, options);
+      await start(t, options);
+
+      await eventually(async () => {
+        await fetch(url);
+        for (const event of ["fallback", "TIDEGATE_STORE_UNAVAILABLE", "TIDEGATE_SHARED_COUNTS"]) {
+          assert.ok(events.has(event), event);
+        }
+      });
+      for (const field of ["timeout", "maxBytes"]) {
+        await assert.rejects(async () => start(t, { ...options, [field]: -1 }), { field });
+      }
     });
 
     test(`${name} answers 500 without Redis, or allows if the option is set`, async (t) => {

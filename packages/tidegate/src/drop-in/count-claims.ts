@@ -5,6 +5,7 @@
 import { optionError } from "../options/options.ts";
 import { getOrCreate } from "../platform/collections.ts";
 import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";
+import { guardTelemetry } from "../runtime/hooks.ts";
 import { isDevServer } from "../runtime/host.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import type { DropInSettings } from "./options.ts";
@@ -60,7 +61,7 @@ export class CountClaims {
    * @param scope separates limiters that use this same drop-in store.
    */
   registerLimiter(scope = "", remedy = "Give each a store with its own prefix."): void {
-    const { store, prefix } = this.#settings;
+    const { store, prefix, telemetry } = this.#settings;
     const registry = this.#registry;
     const name = JSON.stringify([identityOf(store), this.#library, prefix, scope]);
 
@@ -73,7 +74,8 @@ export class CountClaims {
 
     if (isConflict && !earlier.hasWarned) {
       const message = `Two limiters of ${this.#library} have the prefix "${prefix}", and share their counts. ${remedy}`;
-      emitWarning({ code: "TIDEGATE_SHARED_COUNTS", message });
+      const warn = (telemetry && guardTelemetry(telemetry).onWarning) ?? emitWarning;
+      warn({ code: "TIDEGATE_SHARED_COUNTS", message });
     }
   }
 

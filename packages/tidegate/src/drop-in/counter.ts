@@ -6,6 +6,7 @@ import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decisions/decision.ts";
 import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
 import type { CheckRequest, HintedLimiter, Limiter } from "../limiter.ts";
+import { withoutPolicyPath } from "../options/problem.ts";
 import { SHORT_QUEUE } from "../policy/hints.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
 import { CountClaims } from "./count-claims.ts";
@@ -111,8 +112,11 @@ export class Counter {
   }
 
   #createLimiter(): Limiter {
-    const { singleton, store } = this.#settings;
-    return createLimiter({ singleton, store, policies: { [this.#library]: this.#policy } });
+    const { singleton, store, maxBytes, telemetry } = this.#settings;
+    const policies = { [this.#library]: this.#policy };
+    return withoutPolicyPath(() =>
+      createLimiter({ singleton, store, maxBytes, telemetry, policies }),
+    );
   }
 
   #send(method: CounterMethod, request: CheckRequest): Promise<Decision> {

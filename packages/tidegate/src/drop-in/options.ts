@@ -2,6 +2,7 @@
 
 import { optionError, validateOptions, validateWord } from "../options/options.ts";
 import type { Store } from "../ports/handles.ts";
+import type { Telemetry } from "../ports/telemetry.ts";
 
 /** Options of all drop-in stores. */
 export interface DropInOptions {
@@ -21,17 +22,28 @@ export interface DropInOptions {
    * counts the whole limit in the memory of each process. Default "error"; for better-auth, "local".
    */
   readonly onStoreFailure?: "error" | "allow" | "local";
+  /** Maximum size of the counts in memory under "local", as in createLimiter(). Default: 128 MiB at most. */
+  readonly maxBytes?: number | undefined;
+  /** Hooks for your metrics and logs, such as `onWarning`, or the result of openTelemetry(). Default: none. */
+  readonly telemetry?: Telemetry | undefined;
 }
 
 /** The options with their defaults. */
-export interface DropInSettings extends Required<Omit<DropInOptions, "singleton">> {
-  readonly singleton: string | undefined;
-}
+export type DropInSettings = DropInOptions &
+  Required<Pick<DropInOptions, "prefix" | "timeout" | "onStoreFailure">>;
 
-const OPTION_NAMES = ["store", "singleton", "prefix", "timeout", "onStoreFailure"];
+const OPTION_NAMES = [
+  "store",
+  "singleton",
+  "prefix",
+  "timeout",
+  "onStoreFailure",
+  "maxBytes",
+  "telemetry",
+];
 
 /**
- * Validates the options, except `singleton` and `timeout`, which createLimiter() validates.
+ * Validates the options, except those that are passed on to createLimiter(), which validates them.
  * @param library the name of the other library, for messages.
  * @throws TidegateError INVALID_OPTION
  */
@@ -41,19 +53,13 @@ export function readOptions(
   defaultOnFailure: DropInSettings["onStoreFailure"] = "error",
 ): DropInSettings {
   validateOptions(`the store for ${library}`, options, OPTION_NAMES);
-  const {
-    store,
-    singleton,
-    prefix = "",
-    timeout = "1s",
-    onStoreFailure = defaultOnFailure,
-  } = options;
+  const { store, prefix = "", timeout = "1s", onStoreFailure = defaultOnFailure } = options;
 
   if (store === undefined) throw optionError("store", "a store made by redisStore()", store);
   if (typeof prefix !== "string") throw optionError("prefix", "a string", prefix);
   validateWord("onStoreFailure", onStoreFailure, ["error", "allow", "local"]);
 
-  return { store, singleton, prefix, timeout, onStoreFailure };
+  return { ...options, prefix, timeout, onStoreFailure };
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   formatPath,
   TidegateError,
 } from "../errors.ts";
-import { redactUrl } from "./redact.ts";
+import { hideNamedPassword, redactUrl } from "./redact.ts";
 
 const MAX_SHOWN_LENGTH = 80;
 
@@ -85,27 +85,56 @@ export function within<Result>(prefix: FieldName, check: () => Result): Result {
   }
 }
 
-/** Formats a value for a message: on one line, shortened, and without the password of a URL. */
+/**
+ * For a caller that builds a policy from options of its own. The user has written `timeout`, so an error must not name
+ * `policies.login.timeout`.
+ */
+export function withoutPolicyPath<Result>(create: () => Result): Result {
+  try {
+    return create();
+  } catch (error) {
+    throw withPath(error, (path) => (path[0] === "policies" ? path.slice(2) : path));
+  }
+}
+
+/** Formats a value for a message: on one line, shortened, and without a secret from a URL or an object. */
 export function show(value: unknown): string {
   if (value === undefined) return "nothing";
   if (typeof value === "string") return JSON.stringify(clip(redact(value)));
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value === "function") return "a function";
-  if (typeof value === "object" && value !== null) {
-    try {
-      return clip(JSON.stringify(value) ?? String(value));
-    } catch {
-      // The object has a cycle or a bigint.
-      return Object.prototype.toString.call(value);
-    }
-  }
+  if (Array.isArray(value)) return clip(showList(value));
+  if (typeof value === "object" && value !== null) return clip(showObject(value));
   return String(value);
 }
 
+/** Lists inside the list are left out, because it may contain itself. */
+function showList(list: readonly unknown[]): string {
+  const items = list.slice(0, MAX_SHOWN_LENGTH);
+  return `[${items.map((item) => (Array.isArray(item) ? "[...]" : show(item))).join(",")}]`;
+}
+
+/**
+ * An object in the wrong place is often a database client or its settings, and a password may be under any name there.
+ * So we show only its class or the names of its fields, and no value but true and false.
+ */
+function showObject(object: object): string {
+  const className: unknown = Object.getPrototypeOf(object)?.constructor?.name;
+  if (className && className !== "Object") return `an instance of ${className}`;
+
+  const fields = Object.entries(object).map(([field, value]) => {
+    const name = /^\w+$/.test(field) ? field : show(field);
+    return typeof value === "boolean" ? `${name}: ${value}` : name;
+  });
+  return fields.length === 0 ? "{}" : `{ ${fields.join(", ")} }`;
+}
+
 function redact<T>(value: T): T | string {
+  if (typeof value !== "string") return value;
+
   // A URL has ":/" after its scheme. The IP range "2001:db8::/32" has it too, but after another colon.
-  const isUrl = typeof value === "string" && /[^:]:\//.test(value);
-  return isUrl ? redactUrl(value) : value;
+  const isUrl = /[^:]:\//.test(value);
+  return isUrl ? redactUrl(value) : hideNamedPassword(value);
 }
 
 function clip(text: string): string {

@@ -6,11 +6,15 @@ const MAY_BE_URL = /^[^:]*:.*@|:\/\//;
 /** A single colon with the text after it, unless that is a port number or the "//" of the scheme. */
 const FALSE_PORT = /([^:[]):(?!\d{1,5}(?:[,/?#]|$)|\/\/)[^,/\][]+/g;
 
+/** A "password=" at the start or after a separator, with all that follows it. */
+const NAMED_PASSWORD = /((?:^|[\s,;])password=).*/is;
+
 /**
  * Returns a URL that is safe for messages and logs: `redis://***@host:6379/0`, without user, password and
  * parameters. It hides too much rather than too little, because the URL may be malformed.
  */
-export function redactUrl(url: string): string {
+export function redactUrl(text: string): string {
+  const url = hideNamedPassword(text);
   const schemeEnd = url.indexOf(":") + 1;
   const slashes = url.slice(schemeEnd).search(/[^/]|$/);
   const userStart = schemeEnd + slashes;
@@ -30,6 +34,11 @@ export function redactUrl(url: string): string {
 /** Redacts each word of a message that may be a URL. */
 export function redactText(text: string): string {
   return text.replace(/[^\s"']+/g, (word) => (MAY_BE_URL.test(word) ? redactUrl(word) : word));
+}
+
+/** Hides the rest of a connection string that is no URL, such as Azure's "host:6380,password=…,ssl=True". */
+export function hideNamedPassword(text: string): string {
+  return text.replace(NAMED_PASSWORD, "$1***");
 }
 
 function hideParameters(url: string): string {

@@ -2,7 +2,7 @@
 
 import type { TidegateError } from "../errors.ts";
 import { rejectPlaceholder } from "./placeholder.ts";
-import { invalid } from "./problem.ts";
+import { invalid, show } from "./problem.ts";
 import { redactUrl } from "./redact.ts";
 
 /** A parsed Redis URL. */
@@ -199,7 +199,7 @@ function parseNode(text: string, defaultPort: number) {
 }
 
 function toOptionError({ expected }: MalformedUrl, url: unknown): TidegateError {
-  const got = typeof url === "string" ? `"${redactUrl(url).slice(0, 200)}"` : String(url);
+  const got = typeof url === "string" ? `"${redactUrl(url).slice(0, 200)}"` : show(url);
   const remedy = /^"postgres/i.test(got)
     ? 'for PostgreSQL, use postgresStore from "tidegate/postgres"'
     : undefined;

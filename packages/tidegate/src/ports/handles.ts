@@ -1,8 +1,7 @@
 // The handles by which an application passes a store or gossip to a limiter. They hide the protocol, which may change.
 // Their keys are strings, not symbols, so that another copy of the library can read them, and its types accept them.
 
-import { optionError } from "../options/options.ts";
-import { invalid } from "../options/problem.ts";
+import { invalid, show } from "../options/problem.ts";
 import { PROTOCOL_VERSION } from "../platform/shared-by-copies.ts";
 import { asRecord, isObjectLike } from "../platform/untyped.ts";
 import type { GossipProtocol } from "./gossip-context.ts";
@@ -62,7 +61,8 @@ export function identityOf(store: Store): string {
 /** @throws TidegateError INVALID_OPTION if the value is no store, or one of another version. */
 export function unwrapStore(store: Store): AnyStore {
   const expected = "a store made by a function such as redisStore() or postgresStore()";
-  return unwrap("store", store, expected) as AnyStore;
+  const remedy = "for a URL or a client, write redisStore({ url }) or redisStore({ client })";
+  return unwrap("store", store, { expected, remedy }) as AnyStore;
 }
 
 export function wrapGossip(protocol: GossipProtocol): Gossip {
@@ -71,15 +71,25 @@ export function wrapGossip(protocol: GossipProtocol): Gossip {
 
 /** @throws TidegateError INVALID_OPTION, as unwrapStore(). */
 export function unwrapGossip(gossip: Gossip): GossipProtocol {
-  return unwrap("gossip", gossip, 'made by gossip() from "tidegate/gossip"') as GossipProtocol;
+  const expected = 'made by gossip() from "tidegate/gossip"';
+  return unwrap("gossip", gossip, { expected }) as GossipProtocol;
 }
 
-function unwrap(option: "store" | "gossip", handle: unknown, expected: string): unknown {
+/** @param advice the words of the error, if the value is no handle at all. */
+function unwrap(
+  option: "store" | "gossip",
+  handle: unknown,
+  advice: { expected: string; remedy?: string },
+): unknown {
   // The application may have passed anything, even null.
   const { version, protocol }: Partial<HandleContent> = asRecord(handle)[`~${option}`] ?? {};
   if (version === PROTOCOL_VERSION) return protocol;
 
-  if (version === undefined) throw optionError(option, expected, handle);
+  if (version === undefined) {
+    // A string in this place is probably a connection string, which may have its password in any notation.
+    const got = typeof handle === "string" ? "a string" : show(handle);
+    throw invalid({ path: [option], got, ...advice });
+  }
   throw invalid({
     path: [option],
     wrong: "comes from a different version of Tidegate than createLimiter()",

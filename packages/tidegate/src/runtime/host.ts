@@ -1,3 +1,7 @@
+// Recognises the kind of host that runs the application.
+
+import { IS_WORKER } from "../platform/node-module.ts";
+
 /** Whether the host runs edited modules again, as the dev servers of Next.js and Vite and `bun --hot` do. */
 export function isDevServer(): boolean {
   try {
@@ -7,4 +11,23 @@ export function isDevServer(): boolean {
     // A browser has no `process`.
     return false;
   }
+}
+
+/** Variables that serverless platforms set while a function runs. Netlify's functions run on Lambda. */
+const SERVERLESS_VARIABLES = [
+  "AWS_LAMBDA_FUNCTION_NAME",
+  "VERCEL_REGION",
+  // Google's Cloud Run, with its functions.
+  "K_SERVICE",
+  // Azure Functions.
+  "FUNCTIONS_WORKER_RUNTIME",
+];
+
+/** Whether a platform starts and ends instances of this program as the traffic demands. */
+export function isServerlessHost(): boolean {
+  if (IS_WORKER) return true;
+
+  // Deno would ask the user for the permission to read a variable.
+  const environment = "Deno" in globalThis ? undefined : globalThis.process?.env;
+  return SERVERLESS_VARIABLES.some((name) => environment?.[name]);
 }

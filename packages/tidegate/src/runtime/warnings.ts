@@ -20,10 +20,10 @@ const OVERLOADED: Warning = {
     "many processes share a key, use Redis.",
 };
 
-/** The effect of an outage. A drop-in store has another default, because its library has a rule for errors. */
+/** The effect of an outage, for the warning of each store. */
 export const UNTIL_BACK =
-  "Until it is back, onStoreFailure decides: by default, each process counts the whole limit in its memory, and " +
-  "most drop-in stores pass the error to their library.";
+  'Until it is back, onStoreFailure decides. Under "local", which is the default of a policy, each process counts ' +
+  "the whole limit in its memory.";
 
 const STORE_MESSAGES = {
   back: "The shared store is available again: limits are enforced.",

@@ -232,8 +232,7 @@ const NAMES_AND_POLICIES: Rejected[] = [
   [
     "policies as a list",
     () => createLimiter({ policies: [api] as never }),
-    "policies must be an object with at least one policy, got " +
-      '[{"limits":[{"algorithm":"token-bucket","capacity":10,"refill":"1/s"}]}]',
+    "policies must be an object with at least one policy, got [{ limits }]",
   ],
 ];
 
@@ -323,7 +322,8 @@ const STORES: Rejected[] = [
   [
     "store not made",
     () => createLimiter({ policies: { api }, store: untyped("redis://localhost") }),
-    'store must be a store made by a function such as redisStore() or postgresStore(), got "redis://localhost"',
+    "store must be a store made by a function such as redisStore() or postgresStore(), got a string; " +
+      "for a URL or a client, write redisStore({ url }) or redisStore({ client })",
   ],
   ["maxBytes 0", () => memoryStore({ maxBytes: 0 }), "maxBytes must be a positive integer, got 0"],
   [

@@ -2,6 +2,7 @@
 
 import { TidegateError, unavailable } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
+import { asRecord } from "../../platform/untyped.ts";
 
 export const NO_MOCK =
   "a mock such as ioredis-mock cannot run Tidegate's scripts, so test in memory: leave out the store";
@@ -11,7 +12,16 @@ export function storeUnavailable(cause: unknown, cluster: boolean): TidegateErro
   if (cause instanceof TidegateError) return cause;
 
   const reason = describeRedisFault(cause, cluster);
-  return unavailable(`Redis gave no answer: ${reason}`, reason, cause);
+  return unavailable(`Redis gave no answer: ${reason}`, reason, copyForLogs(cause));
+}
+
+/**
+ * A client's error may carry the command that failed, with the keys of callers. In ioredis 5, that of a failed login
+ * has the password. Loggers print the cause of an error with all its fields, so we pass on only the harmless ones.
+ */
+function copyForLogs(error: unknown): Error {
+  const { name = "Error", code } = asRecord(error);
+  return Object.assign(new Error(messageOf(error)), { name, code });
 }
 
 /** Returns the message of an error, after a remedy if one is known: "REMEDY (MESSAGE)". */

@@ -83,11 +83,11 @@ test("rejects invalid regions", () => {
 
   assertRejected(
     () => limiterIn("asia"),
-    'policies.api.regions must be an object with a weight for the limiter\'s region "asia", got {"eu":3,"us":1}',
+    'policies.api.regions must be an object with a weight for the limiter\'s region "asia", got { eu, us }',
   );
   assertRejected(
     () => limiterIn(undefined),
-    'policies.api.regions must be an object with a weight for the limiter\'s region "", got {"eu":3,"us":1}',
+    'policies.api.regions must be an object with a weight for the limiter\'s region "", got { eu, us }',
   );
   assertRejected(
     () => limiterIn("eu", { policies: { api: { limits, regions: { eu: 0 } } } }),
@@ -96,7 +96,7 @@ test("rejects invalid regions", () => {
   assertRejected(
     () => createLimiter({ region: "eu", policies: { api: { limits, regions } } }),
     'policies.api.regions must be left out for coordination "local", which gives each node the whole limit, ' +
-      'got {"eu":3,"us":1}',
+      "got { eu, us }",
   );
   assertRejected(
     () => createLimiter({ region: "e".repeat(65), policies: { api: { limits } } }),

@@ -5,8 +5,9 @@ import { slidingWindow } from "../../../algorithms/sliding-window/definition.ts"
 import { createLimiter } from "../../../create-limiter.ts";
 import type { Limiter } from "../../../limiter.ts";
 import { optionError, validateName, validateOptions } from "../../../options/options.ts";
-import { invalid } from "../../../options/problem.ts";
+import { invalid, withoutPolicyPath } from "../../../options/problem.ts";
 import { hasField } from "../../../platform/untyped.ts";
+import type { OnStoreFailure, PolicyOptions } from "../../../policy/policy-options.ts";
 import type { Store } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../misuse.ts";
@@ -26,6 +27,12 @@ export interface RequestLimit {
    * limit keeps its counts if a dev server reloads it. Default: a name such as "100-per-1m", for the headers.
    */
   readonly name?: string;
+  /** How long a request waits for a shared `store` that is silent, "1ms" to "1s". Default: as in a policy, "250ms". */
+  readonly timeout?: string | number | undefined;
+  /** The decision if a shared `store` does not answer in time. Default "local": each process counts alone. */
+  readonly onStoreFailure?: OnStoreFailure | undefined;
+  /** Maximum size of the counts in memory, as in createLimiter(). Default: 128 MiB, or less with a small heap. */
+  readonly maxBytes?: number | undefined;
 }
 
 /** Options of `limitRequests()`: a limit in place of `limiter`, `policy` and `plan`, and all other `Options`. */
@@ -33,7 +40,7 @@ export type ShortForm<Options> = RequestLimit & Omit<Options, "limiter" | "polic
 
 type AnyShortForm = RequestLimit & { readonly limits?: unknown; readonly onWarning?: Warn };
 
-const LIMIT_OPTIONS = ["limit", "window", "store", "name"];
+const LIMIT_OPTIONS = ["limit", "window", "store", "name", "timeout", "onStoreFailure", "maxBytes"];
 const LONG_FORM_OPTIONS = ["limiter", "policy", "plan"];
 
 /**
@@ -46,7 +53,8 @@ export function toLongForm<Options extends AnyShortForm>(
   extraOptions: readonly string[],
 ): Omit<Options, keyof RequestLimit> & { limiter: Limiter; policy: string } {
   validateShortForm(options, extraOptions);
-  const { limit, window, store, name, ...middlewareOptions } = options;
+  const { limit, window, store, name, timeout, onStoreFailure, maxBytes, ...middlewareOptions } =
+    options;
 
   const limits = [slidingWindow({ limit, window })];
   const policy = name ?? `${limit}-per-${window.replace(/\W/g, "_")}`;
@@ -59,8 +67,10 @@ export function toLongForm<Options extends AnyShortForm>(
   // The application cannot reach this limiter, so its warnings, as about a failed store, also go to `onWarning`.
   const { onWarning } = options;
   const telemetry = onWarning && { onWarning };
-  const policies = { [policy]: { limits } };
-  const limiter = createLimiter<string>({ singleton, store, telemetry, policies });
+  const policies = { [policy]: { limits, timeout, onStoreFailure } as PolicyOptions };
+  const limiter = withoutPolicyPath(() =>
+    createLimiter<string>({ singleton, store, maxBytes, telemetry, policies }),
+  );
 
   return { ...middlewareOptions, limiter, policy };
 }

@@ -3,6 +3,7 @@
 // framework that has the short form.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import type { RequestListener, Server } from "node:http";
 import { getRequestListener } from "@hono/node-server";
 import express from "express";
@@ -18,11 +19,15 @@ import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
 import { redisStore } from "tidegate/redis";
 import { describe, it, type TestContext } from "vitest";
+import { toLongForm } from "../../../../src/middleware/core/options/short-form.ts";
 import { listen } from "../../adapter.ts";
 import { get } from "../../contract-setup.ts";
 
 type Options = forExpress.RequestLimit & { key?: () => string; cost?: number };
 type CreateApplication = (options: Options) => Promise<RequestListener | Server>;
+
+/** Nothing listens on this port. */
+const UNREACHABLE_URL = "redis://127.0.0.1:1";
 
 const hello = () => new Response("Hello");
 
@@ -62,6 +67,9 @@ const WRONG_OPTIONS: [options: object, field: string, message: RegExp][] = [
   [{ plan: "pro" }, "plan", /rateLimit\(\)/],
   [{ limits: [slidingWindow({ limit: 9, window: "1d" })] }, "limits", /a function/],
   [{ onWarning: "log" }, "onWarning", /a function/],
+  [{ timeout: "5s" }, "timeout", /^timeout must be .* at most 1s/],
+  [{ onStoreFailure: "block" }, "onStoreFailure", /^onStoreFailure must be .*deny/],
+  [{ maxBytes: -1 }, "maxBytes", /^maxBytes must be/],
 ];
 
 for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
@@ -123,6 +131,20 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
       }
     });
 
+    it("still limits without its Redis, unless onStoreFailure chooses otherwise", async (t) => {
+      for (const { onStoreFailure, expected } of [
+        { onStoreFailure: undefined, expected: [200, 429] },
+        { onStoreFailure: "allow", expected: [200, 200] },
+        { onStoreFailure: "deny", expected: [503, 503] },
+      ] as const) {
+        const store = redisStore({ url: UNREACHABLE_URL });
+        const options = { store, name: randomUUID(), onStoreFailure, onWarning() {} };
+        const send = await start(t, { limit: 1, window: "1h", ...options });
+
+        assert.deepEqual([(await send()).status, (await send()).status], expected);
+      }
+    });
+
     it("rejects wrong options at start, by their name", async () => {
       for (const [options, field, message] of WRONG_OPTIONS) {
         const created = createApplication({ limit: 1, window: "1h", ...options });
@@ -133,8 +155,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
 }
 
 it("limitRequests sends the warnings of its store to onWarning", async () => {
-  // Nothing listens on this port.
-  const store = redisStore({ url: "redis://127.0.0.1:1" });
+  const store = redisStore({ url: UNREACHABLE_URL });
   const warned = Promise.withResolvers<string>();
   const limited = forFetch.limitRequests(hello, {
     limit: 1,
@@ -147,6 +168,21 @@ it("limitRequests sends the warnings of its store to onWarning", async () => {
 
   assert.equal((await limited(new Request("http://localhost"))).status, 200);
   assert.match(await warned.promise, /^TIDEGATE_STORE_/);
+});
+
+it("limitRequests passes its timeout on to its policy", async () => {
+  for (const { timeout, expectedMs } of [
+    { timeout: undefined, expectedMs: 250 },
+    { timeout: "20ms", expectedMs: 20 },
+  ]) {
+    const store = redisStore({ url: UNREACHABLE_URL });
+    const options = { limit: 1, window: "1h", store, name: "api", timeout, onWarning() {} };
+
+    const { limiter, policy } = toLongForm(options, []);
+
+    assert.equal(limiter.describe(policy).timeoutMs, expectedMs);
+    await limiter.close();
+  }
 });
 
 it("the long form points to limitRequests if it gets the numbers of a limit", () => {
