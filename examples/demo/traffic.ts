@@ -21,7 +21,7 @@ export const LIMIT_PER_SECOND = 12;
 /** The capacity of the limit, for each node. */
 export const BURST = 2;
 
-/** The default timeout of a policy. */
+/** The timeout of the policies. It is that of the service, because Redis is on this machine. */
 export const TIMEOUT_MS = 50;
 /** The limiter measures its timeout with five timers in a row, and each may fire a millisecond or two late. */
 export const TOLERANCE_MS = 10;
@@ -36,7 +36,9 @@ export interface DemoTiming {
 /** Creates the policies: one limit for all nodes, and four ways to do without Redis. */
 export function policiesFor(nodes: number): Record<string, PolicyOptions> {
   const limits = [tokenBucket({ capacity: BURST * nodes, refill: `${LIMIT_PER_SECOND}/s` })];
-  return Object.fromEntries(MODES.map((mode) => [mode, { limits, onStoreFailure: mode }]));
+  return Object.fromEntries(
+    MODES.map((mode) => [mode, { limits, timeout: TIMEOUT_MS, onStoreFailure: mode }]),
+  );
 }
 
 /** The decisions of one policy. */

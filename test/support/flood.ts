@@ -76,16 +76,24 @@ export function createPacedStore({ slots = 1 } = {}) {
   };
 }
 
+interface FloodOptions {
+  /** Resolves when the call of this key has reached the limiter. */
+  readonly arrival?: (key: string) => Promise<unknown>;
+  /** For a timeout that is this many times 50 ms. The flood lasts that many times as long, and has that many limits. */
+  readonly scale?: number;
+}
+
 /**
  * Sends the flood, and asserts that the flooder gets its limit, and at least 99 % of the quiet keys are allowed.
  * @param ask sends a call for each key, and resolves to whether each was allowed.
- * @param arrival resolves when the call of this key has reached the limiter.
  */
 export async function assertFloodIsLimited(
   paced: PacedStore,
   ask: (keys: readonly string[]) => Promise<readonly boolean[]>,
-  arrival: (key: string) => Promise<unknown> = settled,
+  { arrival = settled, scale = 1 }: FloodOptions = {},
 ): Promise<void> {
+  const roundMs = scale * ROUND_MS;
+  const quietKeys = scale * QUIET_KEYS;
   const allowed = { flood: 0, quiet: 0 };
   let inFlight = 0;
   const send = async (kind: keyof typeof allowed, keys: readonly string[]) => {
@@ -99,17 +107,17 @@ export async function assertFloodIsLimited(
 
   const sent: Promise<void>[] = [];
   for (let round = 0; round < ROUNDS; round += 1) {
-    const quiet = Array.from({ length: QUIET_KEYS / ROUNDS }, (_, at) => `quiet-${round}-${at}`);
+    const quiet = Array.from({ length: quietKeys / ROUNDS }, (_, at) => `quiet-${round}-${at}`);
     // Twice as many calls as the store answers in a round.
-    const flood = Array<string>(2 * CALLS_PER_MS * ROUND_MS).fill(FLOODER);
+    const flood = Array<string>(2 * CALLS_PER_MS * roundMs).fill(FLOODER);
     sent.push(send("flood", flood), send("quiet", quiet));
     await arrival(quiet.at(-1)!);
-    await paced.advanceMs(ROUND_MS);
+    await paced.advanceMs(roundMs);
   }
 
   while (inFlight > 0) await paced.advanceMs(1);
   await Promise.all(sent);
 
-  assert.equal(allowed.flood, FLOOD_LIMIT);
-  assert.ok(allowed.quiet >= 0.99 * QUIET_KEYS, `${allowed.quiet} quiet keys were allowed`);
+  assert.equal(allowed.flood, scale * FLOOD_LIMIT);
+  assert.ok(allowed.quiet >= 0.99 * quietKeys, `${allowed.quiet} quiet keys were allowed`);
 }

@@ -32,7 +32,9 @@ const BURST_GAP_MS = 5;
 
 const OVERSHOOT = "maxOvershoot 0.25";
 const MIN_CREDIT = `${OVERSHOOT}, minCredit 20`;
-const CONTENDERS = { [OVERSHOOT]: CREDIT, [MIN_CREDIT]: { ...CREDIT, minCredit: 20 } };
+/** This is the worst case for the flood: a check that times out is allowed, and not counted in memory. */
+const FAILS_OPEN = { ...CREDIT, onStoreFailure: "allow" } as const;
+const CONTENDERS = { [OVERSHOOT]: FAILS_OPEN, [MIN_CREDIT]: { ...FAILS_OPEN, minCredit: 20 } };
 
 const FAILED_OPEN = "failed open";
 const FLOOD = "flood ÷ limit";

@@ -91,7 +91,8 @@ interface BenchNode {
 }
 
 async function openNode(contender: string, url: string): Promise<BenchNode> {
-  const api = { ...POLICIES[contender]!, timeout: "1s" };
+  // Under "allow", isCounted() reveals a check that has timed out.
+  const api = { ...POLICIES[contender]!, timeout: "1s", onStoreFailure: "allow" } as const;
   if (contender !== INCR)
     return createLimiter<string>({ store: redisStore({ url }), policies: { api } });
   return openIncrNode(url);

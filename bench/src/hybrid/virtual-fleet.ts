@@ -32,9 +32,9 @@ export class VirtualFleet {
     };
     const store = redisStore({ client, internal: { scheduler } });
     const internal = { timer, scheduler };
-    this.nodes.push(
-      createLimiter<string>({ store, clock: this.clock, policies: { api }, internal }),
-    );
+    // Under "allow", isCounted() reveals a check that has timed out.
+    const policies = { api: { ...api, onStoreFailure: "allow" } } as const;
+    this.nodes.push(createLimiter<string>({ store, clock: this.clock, policies, internal }));
   }
 
   /** Advances the clock, and waits until Redis has answered all calls. */

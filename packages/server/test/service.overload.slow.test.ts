@@ -107,11 +107,9 @@ for (const [name, sendFlood] of Object.entries(FLOOD_CLIENTS)) {
       const { paced, service } = await start(context, options);
 
       // The flooder must get just its limit, while quiet keys pass.
-      await assertFloodIsLimited(
-        paced,
-        (keys) => sendFlood(keys, service.addresses, context),
-        (key) => waitForKey(paced, key),
-      );
+      await assertFloodIsLimited(paced, (keys) => sendFlood(keys, service.addresses, context), {
+        arrival: (key) => waitForKey(paced, key),
+      });
     });
   }
 }

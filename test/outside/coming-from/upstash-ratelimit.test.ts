@@ -336,7 +336,7 @@ row("`timeout`, 5 s by default", async (t) => {
 
   assert.deepEqual(
     { success, reason, allowed, source },
-    { success: true, reason: "timeout", allowed: true, source: "fail-open" },
+    { success: true, reason: "timeout", allowed: true, source: "fallback" },
   );
 });
 

@@ -37,6 +37,41 @@ describe("the publications of applications", SUITE_OPTIONS, () => {
     assert.equal((await node.explain({ ...EVE, policy: "added" })).code!.isRunning, false);
   });
 
+  test("the defaults of an application apply and are shown, also after a change", async (t) => {
+    const { node, startApplication } = await startDashboard(t, {
+      policies: { own: withCapacity(1) },
+    });
+    const limiter = await startApplication({ policies: { api: withCapacity(5) } });
+    const ofApplication = { timeoutMs: 250, onStoreFailure: "local" };
+    const shown = async (policy: string) =>
+      (await node.policies()).find(({ name }) => name === policy);
+
+    assert.partialDeepStrictEqual(limiter.describe("api"), ofApplication);
+    assert.partialDeepStrictEqual(await shown("api"), ofApplication);
+    assert.partialDeepStrictEqual(await shown("own"), { timeoutMs: 50, onStoreFailure: "allow" });
+
+    await node.call("PUT", "/policies/api", { definition: withCapacity(7) });
+
+    await eventually(() => assert.equal(limiter.describe("api").limits[0]!.limit, 7));
+    assert.partialDeepStrictEqual(limiter.describe("api"), ofApplication);
+    assert.partialDeepStrictEqual(await shown("api"), ofApplication);
+  });
+
+  test("the status describes an outage by the defaults that apply", async (t) => {
+    const { node, redis, publish, waitForCapacities } = await startDashboard(t, {
+      policies: { own: withCapacity(1) },
+    });
+    await publish({ version: 1, policies: { api } });
+    await waitForCapacities({ api: 5, own: 1 });
+
+    await redis.stop();
+
+    await eventually(async () => {
+      const { degraded } = await node.status();
+      assert.match(degraded.join(), /`own` allows all requests; `api` is counted by each node/);
+    });
+  });
+
   test("two applications may share a policy, but a difference is reported", async (t) => {
     const { publish, waitForWarnings } = await startDashboard(t);
 

@@ -27,24 +27,38 @@ const checkWithCommonKey = CALLS["lists with a common key"]!;
 const createPaced = (options: Partial<PolicyOptions> = {}, paced = createPacedStore()) =>
   createPacedLimiter(options, { paced, maxQueueMs: 0 });
 
+type FloodSetup = Partial<PolicyOptions> & {
+  readonly timeout?: number;
+  readonly short: readonly string[];
+};
+
 const KINDS_OF_CALL = Object.keys(CALLS);
 /** Each set-up is tried with every kind of call. The kinds in `short` also run without the tag "long". */
-const FLOOD_SETUPS = [
+const FLOOD_SETUPS: FloodSetup[] = [
   { coordination: "central", onStoreFailure: "allow", short: KINDS_OF_CALL },
   { coordination: "central", onStoreFailure: "deny", short: [] },
   { coordination: "central", onStoreFailure: "share", short: [] },
   { coordination: "hybrid", onStoreFailure: "allow", short: ["checks"] },
   { coordination: "hybrid", onStoreFailure: "deny", short: [] },
   { coordination: "hybrid", onStoreFailure: "share", short: [] },
-] as const;
+  // The defaults of an application. Their longer timeouts let five times as many calls be in flight.
+  { coordination: "central", onStoreFailure: "local", timeout: 250, short: ["checks"] },
+  { coordination: "hybrid", onStoreFailure: "local", timeout: 500, short: [] },
+];
 
-for (const { coordination, onStoreFailure, short } of FLOOD_SETUPS) {
+for (const { short, ...setup } of FLOOD_SETUPS) {
+  const { coordination, onStoreFailure, timeout = TIMEOUT_MS } = setup;
+  // Under a longer timeout, it takes a longer flood to overload the store.
+  const scale = timeout / TIMEOUT_MS;
   for (const [name, call] of Object.entries(CALLS)) {
-    const tags = new Set<string>(short).has(name) ? [] : "long";
+    const tags = short.includes(name) ? [] : "long";
     test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
       tags,
     }, async () => {
-      const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
+      const { paced, limiter, events } = createPacedLimiter(setup, {
+        maxQueueMs: 0,
+        limit: scale * FLOOD_LIMIT,
+      });
       const ask = async (keys: readonly string[]) => {
         const decisions = await Promise.all(
           keys.map((key) => call(limiter, { policy: "api", key })),
@@ -52,7 +66,7 @@ for (const { coordination, onStoreFailure, short } of FLOOD_SETUPS) {
         return decisions.map(({ allowed }) => allowed);
       };
 
-      await assertFloodIsLimited(paced, ask);
+      await assertFloodIsLimited(paced, ask, { scale });
       assert.ok(events.shed > 0);
       assert.equal(events.opened, 0);
     });
