@@ -182,7 +182,7 @@ const CASES: readonly {
     environment: { ...WITH_SECRET, TIDEGATE_REGION: "us" },
     problems: [
       '2:29: policies.api.regions must be an object with a weight for the limiter\'s region "us", got ' +
-        '{"eu":1}',
+        "{ eu }",
     ],
   },
   {

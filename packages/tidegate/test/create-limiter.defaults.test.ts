@@ -1,5 +1,5 @@
-// A limiter with the default options must still limit where it is deployed: with a store that is distant or gone, and in
-// a serverless function. If it cannot, it must say so.
+// A limiter with the default options must still limit where it is deployed: with a store that is distant or gone, and
+// in a serverless function. If it cannot, it must say so.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -128,7 +128,7 @@ export function outageContract(
     // A call in flight when the connection closes may always be charged, so the first one costs nothing.
     await limiter.peek(request);
     for (let login = 0; login < 3; login += 1)
-      assert.equal((await limiter.check(request)).source, "fail-open");
+      assert.equal((await limiter.check(request)).source, "fallback");
     // The outage outlasts the last check.
     await limiter.peek(request);
 

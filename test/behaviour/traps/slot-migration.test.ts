@@ -30,7 +30,7 @@ test("a slot that stays in migration is the reason in the log", {
 
   const decision = await limiter.check(request);
 
-  assert.equal(decision.source, "fail-open");
+  assert.equal(decision.source, "fallback");
   const { code, message } = await eventually(() => warnings[0] ?? assert.fail("no warning"));
   assert.equal(code, "TIDEGATE_STORE_FAILED");
   assert.match(message, /slot is moving.*TRYAGAIN/);

@@ -267,13 +267,13 @@ row(["`insuranceLimiter`", "`RLWrapperTimeouts`"], async (t) => {
   t.onTestFinished(() => storeClient.disconnect());
   const insuranceLimiter = new RateLimiterMemory(FIVE_A_MINUTE);
   const insured = new RateLimiterRedis({ ...FIVE_A_MINUTE, storeClient, insuranceLimiter });
-  const local = sharedLimiterOf(t, url, { limits: [fiveAMinute], onStoreFailure: "local" });
+  const local = sharedLimiterOf(t, url, { limits: [fiveAMinute] });
   assert.deepEqual(await inTurn([5, 1], (cost) => verdicts(insured, local, cost)), [
     "yes yes",
     "no no",
   ]);
 
-  const failingOpen = sharedLimiterOf(t, url, { limits: [fiveAMinute] });
+  const failingOpen = sharedLimiterOf(t, url, { limits: [fiveAMinute], onStoreFailure: "allow" });
   assert.equal(
     await verdicts(new RateLimiterRedis({ ...FIVE_A_MINUTE, storeClient }), failingOpen),
     "no yes",

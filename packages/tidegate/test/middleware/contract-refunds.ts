@@ -36,7 +36,7 @@ const BROKEN_CALLBACKS = [
   [
     "is async",
     () => Promise.reject(new Error("late")),
-    /true or false synchronously.*returned \{\}/,
+    /true or false synchronously.*returned an instance of Promise/,
   ],
 ] as const;
 

@@ -61,7 +61,7 @@ test("a clock in another unit is rejected", () => {
     [() => Math.round(Date.now() / 1_000), /^\d{10} \(seconds\)$/],
     [() => Date.now() + 0.5, /^\d{13}\.5$/],
     [() => process.hrtime.bigint(), /^\d+n$/],
-    [() => new Date(0), /^"1970-01-01T00:00:00.000Z"$/],
+    [() => new Date(0), /^an instance of Date$/],
     [() => Number.NaN, /^NaN$/],
   ] as const;
 
