@@ -24,6 +24,7 @@ import { AGES, type OpenLimiter } from "./contract-policies.ts";
 import { grantsContract } from "./grants-contract.ts";
 import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
+import { refutedDenialsContract } from "./refuted-denials-contract.ts";
 import { thresholdsContract } from "./thresholds-contract.ts";
 import { zeroLimitContract } from "./zero-limit-contract.ts";
 
@@ -341,6 +342,7 @@ export function storeContract(
     ]) {
       contract(openLimiter, suite);
     }
+    refutedDenialsContract(() => subject.createStore(), suite);
   });
 }
 

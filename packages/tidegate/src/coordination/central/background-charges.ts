@@ -31,6 +31,8 @@ export class BackgroundCharges {
     nameOf: nameOfPart,
     purposeOf: () => "charge",
     send: (payment) => this.#sendPayment(payment),
+    arrived: (payment, decision, sentAt) =>
+      this.#context.denials.dropIfRefuted(payment, decision, sentAt),
     fallback: throwUnavailable,
   };
 
@@ -42,8 +44,8 @@ export class BackgroundCharges {
       const chargeDenied = !part.policy.shadow;
       return this.#context.store.run({ kind: "take", parts: [part], chargeDenied });
     },
-    arrived: ({ policy, key, cost }, { decision }, sentAt) => {
-      this.#context.denials.add(policy, key, cost, decision, sentAt);
+    arrived: (part, { decision }, sentAt) => {
+      this.#recordAnswer(part, decision, sentAt);
       reportCrossed(this.#context.telemetry, decision);
     },
     fallback: throwUnavailable,
@@ -52,11 +54,7 @@ export class BackgroundCharges {
   readonly #rechecks: QueuedKind<Part, Decision> = {
     nameOf: nameOfPart,
     send: (part) => this.#context.store.peek(part),
-    arrived: ({ policy, key, cost }, decision, sentAt) => {
-      const { denials } = this.#context;
-      if (decision.allowed) denials.drop(policy, key, sentAt);
-      else denials.add(policy, key, cost, decision, sentAt);
-    },
+    arrived: (part, decision, sentAt) => this.#recordAnswer(part, decision, sentAt),
     fallback: throwUnavailable,
   };
 
@@ -82,6 +80,12 @@ export class BackgroundCharges {
     if (cost === undefined) return;
 
     channel.sendInBackground(this.#rechecks, { policy, key, cost }, LIGHT).catch(ignoreFailure);
+  }
+
+  #recordAnswer(part: Part, decision: Decision, sentAt: number): void {
+    const { denials } = this.#context;
+    if (decision.allowed) denials.dropIfRefuted(part, decision, sentAt);
+    else denials.add(part.policy, part.key, part.cost, decision, sentAt);
   }
 
   #sendPayment({ chargeDenied, ...part }: Payment): Awaitable<Decision> {

@@ -10,6 +10,7 @@ import {
 } from "../../decisions/decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
+import type { Part } from "../../ports/store.ts";
 import { GenerationalMap } from "./generational-map.ts";
 import { RecentChanges } from "./recent-changes.ts";
 
@@ -19,7 +20,7 @@ const FRESH_US = 900_000;
 
 /**
  * How old a cached denial may be. It must be "fresh" while the store can be asked instead. In an outage or overload,
- * a denial of "any age" holds until its time to retry.
+ * a denial of "any age" holds until its time to retry, unless the store has allowed the key since.
  */
 export type DenialAge = "fresh" | "any age";
 
@@ -89,6 +90,23 @@ export class DenialCache {
     const cached = { ...withCrossed(decision), key: keyCopy };
     const expiresAt = expiryOf(decision, askedAt);
     this.#denials.set(policy.name, keyCopy, { policy, cost, decision: cached, askedAt, expiresAt });
+  }
+
+  /**
+   * Drops a key's denial if a later answer of the store contradicts it, as after a reset through another node.
+   * Otherwise, the denial would come back at the next timeout, and last until its time to retry.
+   */
+  dropIfRefuted({ policy, key, cost }: Part, decision: Decision, askedAt: number): void {
+    if (!decision.allowed || this.isEmpty) return;
+
+    const denial = this.#denials.get(policy.name, key);
+    if (denial === undefined || !isSamePolicy(denial.policy, policy)) return;
+    // The answers to concurrent calls may arrive in any order.
+    if (askedAt <= denial.askedAt) return;
+
+    // A key that was denied 50 units may well be allowed 1. That refutes the denial only if 50 are left now.
+    const hasRoomForDeniedCost = Math.max(cost, decision.remaining) >= denial.cost;
+    if (hasRoomForDeniedCost || isBlocked(denial.decision)) this.#denials.delete(policy.name, key);
   }
 
   /** If it is time to ask the store about a key's denial again, returns its cost. The caller must then do so. */

@@ -35,7 +35,7 @@ export class GuardedChecks {
     arrived: (check, decision, sentAt) => this.#recordAnswer(check, decision, sentAt),
     fallback: (check, error) =>
       error === OVERLOADED ? this.#decideInOverload(check) : this.#decideInOutage(check),
-    late: (check, decision) => this.#reportLateAnswer(check, decision),
+    late: (check, decision, sentAt) => this.#recordLateAnswer(check, decision, sentAt),
   };
 
   constructor(context: GuardContext) {
@@ -96,13 +96,16 @@ export class GuardedChecks {
     const { policy, key, cost } = part;
 
     answers.observe(policy, key, decision, sentAt);
+    denials.dropIfRefuted(part, decision, sentAt);
     if (operation === "check" && !decision.allowed) {
       denials.add(policy, key, cost, decision, sentAt);
     }
   }
 
   /** The caller already has the fallback's answer, but the store may have charged the key. */
-  #reportLateAnswer({ operation, part }: RoutedCheck, decision: Decision): void {
+  #recordLateAnswer({ operation, part }: RoutedCheck, decision: Decision, sentAt: number): void {
+    this.#context.denials.dropIfRefuted(part, decision, sentAt);
+
     // Beyond its limits, a shadow policy allows requests but charges nothing.
     const isWithinLimits = decision.allowed && !decision.shadow;
     if (operation === "check" && isWithinLimits && part.cost > 0) {

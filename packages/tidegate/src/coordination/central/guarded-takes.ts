@@ -30,7 +30,10 @@ export class GuardedTakes {
     send: (tracked) => tracked.send(),
     arrived: ({ take }, outcome, sentAt) => this.#recordAnswer(take, outcome, sentAt),
     fallback: (tracked, error) => this.#giveUp(tracked, error),
-    late: (tracked, outcome) => tracked.receiveLateAnswer(outcome),
+    late: (tracked, outcome, sentAt) => {
+      this.#dropRefutedDenials(tracked.take, outcome, sentAt);
+      tracked.receiveLateAnswer(outcome);
+    },
   };
 
   constructor(context: GuardContext, changes: GuardedChanges) {
@@ -113,11 +116,13 @@ export class GuardedTakes {
 
   // With the store
 
-  #recordAnswer(take: TakeCommand, { decision, decisions }: Outcome, sentAt: number): void {
+  #recordAnswer(take: TakeCommand, outcome: Outcome, sentAt: number): void {
     const { answers, denials } = this.#context;
+    const { decision, decisions } = outcome;
     for (const [index, { policy, key }] of take.parts.entries()) {
       answers.observe(policy, key, decisions[index] ?? decision, sentAt);
     }
+    this.#dropRefutedDenials(take, outcome, sentAt);
 
     // A recorded denial may be old, and that of a waiter may only mean that another waiter goes first.
     const mayBeCached = !decision.allowed && !mayBeRecorded(take) && !take.waiter;
@@ -125,6 +130,17 @@ export class GuardedTakes {
 
     for (const [index, { policy, key, cost }] of take.parts.entries()) {
       denials.add(policy, key, cost, decisions[index]!, sentAt);
+    }
+  }
+
+  /** Each part counts by itself, because the store may have room for one key of a list that it denies. */
+  #dropRefutedDenials(take: TakeCommand, { decisions, isReplay }: Outcome, sentAt: number): void {
+    // A replayed answer may be older than the denial.
+    if (isReplay) return;
+
+    for (const [index, part] of take.parts.entries()) {
+      const decision = decisions[index];
+      if (decision !== undefined) this.#context.denials.dropIfRefuted(part, decision, sentAt);
     }
   }
 

@@ -56,7 +56,9 @@ export class TakeCommands {
     const { parts, record: requestId, permit: permitId } = command;
     if (requestId !== undefined && !requestId.fresh) {
       const earlier = this.#retries.findAnswer(parts[0]!, requestId.id, identity, now);
-      if (earlier !== undefined) return this.#retries.repeat(earlier, parts, permitId, now);
+      if (earlier !== undefined) {
+        return { ...this.#retries.repeat(earlier, parts, permitId, now), isReplay: true };
+      }
     }
     if (command.freshPermit) return undefined;
 

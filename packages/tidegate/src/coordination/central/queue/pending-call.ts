@@ -21,7 +21,7 @@ export interface CallKind<Request, Answer> {
   /** Called if the answer arrives in time. `sentAt` is in microseconds. */
   arrived?(request: Request, answer: Answer, sentAt: number): void;
   /** Called if the answer arrives after the fallback's. */
-  late?(request: Request, answer: Answer): void;
+  late?(request: Request, answer: Answer, sentAt: number): void;
 }
 
 /** How a call has ended. "dropped" is any end that shows nothing about the store's health, as from a cache. */
@@ -124,7 +124,7 @@ export class PendingCall<Request, Answer> {
   #receiveAnswer(answer: Answer): void {
     if (this.#state === "over") {
       this.cohort.recordLateAnswer(this.#sentAt);
-      this.kind.late?.(this.request, answer);
+      this.kind.late?.(this.request, answer, this.#sentAt);
       return;
     }
 

@@ -170,11 +170,14 @@ function readRetry(
     return answer;
   });
 
-  if (hasRecordedStates && kind === "take") {
-    return { ...buildOutcome(parts, answers, at, "store"), held: permit };
-  }
   const done = status !== STATUS.deniedBefore && status !== STATUS.recordedDenial;
-  return { ...buildUntakenOutcome(parts, answers, { done, at, source: "store" }), held: permit };
+  const outcome =
+    hasRecordedStates && kind === "take"
+      ? buildOutcome(parts, answers, at, "store")
+      : buildUntakenOutcome(parts, answers, { done, at, source: "store" });
+
+  const isReplay = kind === "take" && status !== STATUS.heldAlready;
+  return isReplay ? { ...outcome, held: permit, isReplay } : { ...outcome, held: permit };
 }
 
 /** Reads the levels after an answer, if it has any, and adds the thresholds that the command has crossed. */
