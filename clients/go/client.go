@@ -62,7 +62,7 @@ func New(options Options) (*Client, error) {
 		batcher:  newBatcher(service),
 		hotKeys:  newHotKeys(),
 		pending:  &pendingSettlements{log: log},
-		fallback: newFallback(options),
+		fallback: newFallback(options, service.repliedAt),
 		queues:   newWaitQueues(),
 	}
 	client.lifetime, client.endLifetime = context.WithCancel(context.Background())

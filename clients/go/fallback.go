@@ -3,6 +3,7 @@ package tidegate
 import (
 	"cmp"
 	"sync"
+	"time"
 
 	"tidegate/internal/bucket"
 	"tidegate/internal/limit"
@@ -11,18 +12,20 @@ import (
 // A fallback decides without the service, by the FailureMode of each policy in the catalog, which is the client's copy
 // of the policies. Its methods accept a nil catalog, which a client has until the service first replies.
 type fallback struct {
-	forcedMode      FailureMode // replaces that of all policies, unless it is empty
-	expectedClients int64
+	forcedMode       FailureMode // replaces that of all policies, unless it is empty
+	expectedClients  int64
+	serviceRepliedAt func() time.Time
 
 	mu      sync.Mutex
 	buckets *bucket.Store
 }
 
-func newFallback(options Options) *fallback {
+func newFallback(options Options, serviceRepliedAt func() time.Time) *fallback {
 	return &fallback{
-		forcedMode:      options.OnServiceFailure,
-		expectedClients: int64(options.ExpectedClients),
-		buckets:         bucket.NewStore(),
+		forcedMode:       options.OnServiceFailure,
+		expectedClients:  int64(options.ExpectedClients),
+		serviceRepliedAt: serviceRepliedAt,
+		buckets:          bucket.NewStore(),
 	}
 }
 
@@ -58,6 +61,7 @@ func (f *fallback) decide(policies *catalog, call decisionCall, cause error) (*R
 	if call.method == methodPeek || !reservation.Allowed {
 		hold.rollBackLocked()
 	} else if !hold.isEmpty() {
+		hold.commitLocked()
 		reservation.hold = hold
 	}
 	return reservation, nil
@@ -129,6 +133,7 @@ func (f *fallback) rulesWithLimits(policies *catalog, request Request) (rules, b
 
 func (f *fallback) localRequest(request Request, rules rules) localRequest {
 	local := localRequest{policy: rules.policy, key: request.Key, cost: request.Cost, limits: rules.limits, clients: 1}
+	local.serviceRepliedAt = f.serviceRepliedAt()
 	if rules.mode == Share {
 		local.clients = f.expectedClients
 	}

@@ -23,11 +23,14 @@ var oncePerMinute = limit.Spec{Limit: 1, WindowMs: 60_000}
 type localPolicy struct {
 	*fallback
 	catalog *catalog
+	replied *timestamp // when the service last replied
 }
 
 func newLocalPolicy(limits ...limit.Spec) localPolicy {
+	replied := &timestamp{}
 	return localPolicy{
-		fallback: newFallback(Options{OnServiceFailure: Local}),
+		replied:  replied,
+		fallback: newFallback(Options{OnServiceFailure: Local}, replied.get),
 		catalog:  &catalog{Limits: map[string]limitsByPlan{"api": {"": limits}}},
 	}
 }
@@ -155,5 +158,25 @@ func TestAdHocLimitsTakeBoundedMemory(t *testing.T) {
 		assert.Equal(t, "wait under a new limit after the sweep", waitUnder("new"), 0)
 		assert.Equal(t, "wait under the exhausted old limit", waitUnder("old"), time.Hour-time.Second)
 		assert.Equal(t, "buckets after the sweep", sharedAdHocCount(policy.buckets), 2)
+	})
+}
+
+func TestACountOfAnEarlierOutageEnds15MinutesAfterItsLastCharge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		policy := newLocalPolicy(limit.Spec{Limit: 2, WindowMs: millis.Of(365 * 24 * time.Hour)})
+		allowedAfter := func(pause time.Duration) bool {
+			time.Sleep(pause)
+			return policy.check("ada").Allowed
+		}
+
+		assert.Equal(t, "first unit", allowedAfter(0), true)
+		assert.Equal(t, "second unit", allowedAfter(time.Hour), true)
+		time.Sleep(time.Second)
+		policy.replied.setNow()
+		assert.Equal(t, "after a flap", allowedAfter(14*time.Minute), false)
+
+		assert.Equal(t, "first unit of a new count", allowedAfter(time.Minute), true)
+		assert.Equal(t, "second unit of a new count", allowedAfter(0), true)
+		assert.Equal(t, "within one long outage", allowedAfter(time.Hour), false)
 	})
 }

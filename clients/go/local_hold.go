@@ -3,6 +3,7 @@ package tidegate
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"tidegate/internal/bucket"
 	"tidegate/internal/limit"
@@ -21,6 +22,15 @@ func (h *localHold) settle(settlement Settlement) (Receipt, error) {
 	defer h.mu.Unlock()
 	h.settleLocked(settlement)
 	return Receipt{Settled: true}, nil
+}
+
+// commitLocked records the time of the charges in their buckets, once it is certain that they are not rolled back.
+func (h *localHold) commitLocked() {
+	for _, c := range slices.Concat(h.charges...) {
+		if c.amount > 0 {
+			c.bucket.ChargedAt = time.Now()
+		}
+	}
 }
 
 // rollBackLocked returns all units and permits.

@@ -17,6 +17,8 @@ type localRequest struct {
 	cost    Cost
 	limits  []limit.Spec
 	clients int64 // each limit is divided by this number
+
+	serviceRepliedAt time.Time
 }
 
 // take charges the request to each limit that allows it, and returns those charges even after a denial. The caller
@@ -110,6 +112,9 @@ func (r localRequest) share(l limit.Spec) int64 { return max(1, l.Limit/r.client
 
 func (r localRequest) refilledBucket(store *bucket.Store, l limit.Spec) *bucket.Bucket {
 	b := store.GetOrCreate(r.policy, r.key, l)
+	if !l.HasPermits() {
+		b.ClearIfStale(r.serviceRepliedAt)
+	}
 	// Unlike the share, the rate is not rounded. So all clients together get exactly the rate of the limit.
 	b.Refill(l, float64(l.Limit)/float64(r.clients))
 	return b

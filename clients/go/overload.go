@@ -31,16 +31,24 @@ func (r *remote) hasQueuedTooLong(queuedAt time.Time) bool {
 // Its timeout has begun with that silence, so that the calls of a queue do not time out one after another.
 func (r *remote) timeoutStart(queuedAt time.Time) (start time.Time, hasQueuedInOutage bool) {
 	silentSince := queuedAt
-	for _, e := range r.endpoints {
-		if repliedAt := e.repliedAt.get(); repliedAt.After(silentSince) {
-			silentSince = repliedAt
-		}
+	if repliedAt := r.repliedAt(); repliedAt.After(silentSince) {
+		silentSince = repliedAt
 	}
 
 	if r.failedAt.get().Before(silentSince) {
 		return time.Now(), false
 	}
 	return silentSince, true
+}
+
+// repliedAt returns when any endpoint last replied, or the zero time if none has.
+func (r *remote) repliedAt() (latest time.Time) {
+	for _, e := range r.endpoints {
+		if repliedAt := e.repliedAt.get(); repliedAt.After(latest) {
+			latest = repliedAt
+		}
+	}
+	return latest
 }
 
 // isUrgent reports whether a queued call should go before newer ones: its timeout is running, or it must be denied.

@@ -70,7 +70,8 @@ export class Remote {
       // An edge runtime cancels the timers of a request when its response is sent, so nothing can wait for a retry.
       maxBytes: IS_PROCESS ? undefined : 0,
     });
-    this.mirror = new Mirror(settings, this.telemetry);
+    const answeredAt = () => Math.max(...endpoints.map(({ circuit }) => circuit.answeredAt));
+    this.mirror = new Mirror(settings, this.telemetry, answeredAt);
     this.#outage = new OutageHandler(this.mirror, endpoints);
 
     const { timeoutMs } = settings;

@@ -1,4 +1,4 @@
-"""The fallback of clients/python, once new keys have to share their buckets."""
+"""The fallback of clients/python: once new keys have to share their buckets, and from one outage to the next."""
 
 import unittest
 from unittest import mock
@@ -45,6 +45,28 @@ class FullFallback(unittest.TestCase):
         with mock.patch("time.monotonic", lambda: 1):
             self.assertEqual(self.wait_for(FAST), 0)
             self.assertEqual(self.wait_for(HOURLY), 3599)
+
+
+class SeveralOutages(unittest.TestCase):
+    def setUp(self):
+        self.service_answered_at = 0
+        self.fallback = Fallback("local", 1, lambda: self.service_answered_at)
+
+    def allows(self, minute):
+        request = {"policy": "api", "key": "ada"}
+        with mock.patch("time.monotonic", lambda: 60 * minute):
+            return self.fallback.decide(CATALOG, "check", request, is_overload=False).allowed
+
+    def test_a_count_ends_15_minutes_after_its_last_charge(self):
+        self.assertTrue(self.allows(minute=10))
+        self.service_answered_at = 60 * 11
+
+        self.assertEqual([self.allows(minute) for minute in (24, 25, 26)], [False, True, False])
+
+    def test_a_count_stays_within_one_outage(self):
+        self.service_answered_at = 60 * 9
+
+        self.assertEqual([self.allows(minute) for minute in (10, 100)], [True, False])
 
 
 unittest.main()

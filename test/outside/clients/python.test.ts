@@ -79,7 +79,8 @@ describe("the Python client", { concurrent: true }, () => {
   test("probes in the background, as long as the client and its process run", () =>
     runTestFile("python-probes.py"));
 
-  test("keeps limits apart in a full fallback", () => runTestFile("python-fallback.py"));
+  test("keeps limits apart in a full fallback, and ends its stale counts", () =>
+    runTestFile("python-fallback.py"));
 
   test("sends concurrent checks together", () => runTestFile("python-batches.py"));
 

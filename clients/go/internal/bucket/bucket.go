@@ -9,11 +9,15 @@ import (
 	"tidegate/internal/millis"
 )
 
+// StaleAfter is how long the units of an earlier outage outlast their last charge.
+const StaleAfter = 15 * time.Minute
+
 // A Bucket counts the units that a key has used of one limit. The Limiter of x/time/rate does not fit, because it
 // cannot take back a part of a reservation.
 type Bucket struct {
-	Kind Kind
-	Used float64 // up to date after Refill
+	Kind      Kind
+	Used      float64 // up to date after Refill
+	ChargedAt time.Time
 
 	refilledUntil  time.Time // Used reflects all refills up to this time
 	unitsPerWindow float64
@@ -29,6 +33,16 @@ const (
 	Shared               // belongs to several keys
 	Unstored             // there was no room for it, so it cannot count
 )
+
+// ClearIfStale forgets the units of an earlier outage, which a reset through another client cannot reach. They stay for
+// a while, or a flapping service would hand out a whole limit with each flap.
+func (b *Bucket) ClearIfStale(serviceRepliedAt time.Time) {
+	isFromEarlierOutage := serviceRepliedAt.After(b.ChargedAt)
+	if isFromEarlierOutage && time.Since(b.ChargedAt) >= StaleAfter {
+		b.Used = 0
+		b.ChargedAt = time.Now() // a list that names the key twice must not clear its own first charge
+	}
+}
 
 // Refill adopts the current settings of the limit, and subtracts the units that have returned since the last refill.
 // unitsPerWindow is the share of the limit that this process may use.

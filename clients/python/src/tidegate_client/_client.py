@@ -55,7 +55,8 @@ class Client:
         )
 
         def create_core() -> Core:
-            return Core(Remote(urls, token, ssl, timeout), Fallback(on_service_failure, expected_clients))
+            remote = Remote(urls, token, ssl, timeout)
+            return Core(remote, Fallback(on_service_failure, expected_clients, remote.answered_at))
 
         self._runtime = Runtime(urls, create_core)
 

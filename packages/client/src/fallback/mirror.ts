@@ -42,12 +42,13 @@ export class Mirror {
   /** The limits of single keys, as far as answers have shown them. */
   readonly #overrides = new KnownOverrides();
 
-  constructor(settings: ClientSettings, telemetry: InternalTelemetry) {
+  /** @param answeredAt returns when the service last answered, in microseconds. */
+  constructor(settings: ClientSettings, telemetry: InternalTelemetry, answeredAt: () => number) {
     this.#settings = settings;
     this.#telemetry = telemetry;
     this.#withoutCounting = new UncountedPolicies(settings);
     this.#decider = this.#withoutCounting;
-    this.#createLocalLimiter = settings.localFallback?.(settings.expectedClients ?? 1);
+    this.#createLocalLimiter = settings.localFallback?.(settings.expectedClients ?? 1, answeredAt);
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 

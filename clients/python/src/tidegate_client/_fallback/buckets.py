@@ -10,6 +10,7 @@ from .._catalog import Limit
 MAX_BUCKETS = 262_144
 SHARED_SLOTS = 65_536
 SWEEP_INTERVAL_SECONDS = 1
+STALE_AFTER_SECONDS = 15 * 60
 
 
 @dataclass(slots=True)
@@ -25,6 +26,18 @@ class Bucket:
     window: float = 1
     is_fixed_window: bool = False
     """Whether units return at the end of a window, instead of evenly."""
+    charged_at: float = 0
+
+    def clear_if_stale(self, service_answered_at: float) -> None:
+        """Forget the units of an earlier outage, which a reset through another client cannot reach.
+
+        They stay for a while, or a flapping service would hand out a whole limit with each flap.
+        """
+        now = time.monotonic()
+        is_from_earlier_outage = service_answered_at > self.charged_at
+        if is_from_earlier_outage and now >= self.charged_at + STALE_AFTER_SECONDS:
+            self.used = 0
+            self.charged_at = now  # a list that names the key twice must not clear its own first charge
 
     def refill(self, limit: Limit, units_per_window: float) -> None:
         """Adopt the current settings of the limit, and return the units that have become due."""

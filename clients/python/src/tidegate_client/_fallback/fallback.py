@@ -5,6 +5,7 @@ by the expected number of clients.
 """
 
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -23,12 +24,14 @@ from .rules import Rules, find_rules
 class Fallback:
     """The fallback of one client in one process. Any thread may use it."""
 
-    def __init__(self, forced_mode: OnFailure | None, expected_clients: int) -> None:
+    def __init__(
+        self, forced_mode: OnFailure | None, expected_clients: int, service_answered_at: Callable[[], float] = lambda: 0
+    ) -> None:
         """`forced_mode` replaces the `onStoreFailure` of all policies."""
         self._forced_mode = forced_mode
         self._expected_clients = expected_clients
         self._lock = threading.RLock()
-        self._counts = LocalCounts()
+        self._counts = LocalCounts(service_answered_at)
 
     def decide(self, catalog: Catalog | None, method: str, body: Json, *, is_overload: bool) -> Decision:
         """Decide a request or a list. Its requests are charged one by one, and rolled back unless all are allowed."""
@@ -48,7 +51,9 @@ class Fallback:
 
             decision = strictest(parts)
             keeps_charges = decision.allowed and method != "peek"
-            if not keeps_charges:
+            if keeps_charges:
+                hold.commit()
+            else:
                 hold.roll_back()
 
         if "requests" in body:

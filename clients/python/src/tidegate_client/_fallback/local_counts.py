@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 
 from .._catalog import Limit, has_permits
@@ -34,8 +34,9 @@ class LocalRequest:
 class LocalCounts:
     """A bucket for each key and limit. The caller must hold a lock."""
 
-    def __init__(self) -> None:
+    def __init__(self, service_answered_at: Callable[[], float]) -> None:
         self._buckets = Buckets()
+        self._service_answered_at = service_answered_at
 
     def take(self, request: LocalRequest, *, takes_permits: bool) -> tuple[Decision, list[Charge]]:
         """Charge a request if all its limits allow it. Without `takes_permits`, it only needs a free permit."""
@@ -88,6 +89,8 @@ class LocalCounts:
 
     def _refilled_bucket(self, request: LocalRequest, limit: Limit) -> Bucket:
         bucket = self._buckets.get_or_create(request.policy, request.key, limit)
+        if not has_permits(limit):
+            bucket.clear_if_stale(self._service_answered_at())
         # Unlike the share, the rate is not rounded. So all clients together get exactly the rate of the limit.
         bucket.refill(limit, units_per_window=limit["limit"] / request.clients)
         return bucket

@@ -1,6 +1,7 @@
 """The units and permits that the fallback has taken for a reservation, and their correction when it is settled."""
 
 import threading
+import time
 from dataclasses import dataclass
 
 from .._catalog import Limit, has_permits
@@ -49,6 +50,13 @@ class LocalHold:
     def add(self, charges: list[Charge]) -> None:
         """Record the charges of the next request of the list."""
         self._charges_by_request.append(charges)
+
+    def commit(self) -> None:
+        """Record the time of the charges in their buckets, once it is certain that they are not rolled back."""
+        for charges in self._charges_by_request:
+            for charge in charges:
+                if charge.amount > 0:
+                    charge.bucket.charged_at = time.monotonic()
 
     def settle(self, used: Used) -> None:
         """Correct the charges, and release the permits. Call it only once."""

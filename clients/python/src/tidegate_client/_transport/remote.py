@@ -126,6 +126,10 @@ class Remote:
             give_up_at=queued_at + max(max_wait, self._timeout),
         )
 
+    def answered_at(self) -> float:
+        """Return when any endpoint last answered, on the monotonic clock."""
+        return max(endpoint.answered_at for endpoint in self._endpoints)
+
     def _try_endpoints(self, endpoints: list[Endpoint], batch: Batch) -> tuple[str, list[Json]]:
         timeout_start, is_denied_in_burst = self._load.start_timeout(batch)
         for endpoint in endpoints:

@@ -42,6 +42,7 @@ export class Circuit implements Breaker {
 
   #state: CircuitState | "trial" = "closed";
   #generation = 0;
+  #answeredAt = Number.NEGATIVE_INFINITY;
 
   /** @param queue the server's queue, if another circuit has already created it. */
   constructor(server: string, timeoutMs: number, options: CircuitOptions, queue?: CallQueue) {
@@ -68,6 +69,11 @@ export class Circuit implements Breaker {
   /** Increases whenever the circuit opens, so that the results of calls from before that can be ignored. */
   get generation(): number {
     return this.#generation;
+  }
+
+  /** The time of the last call or probe that succeeded, in microseconds; -Infinity before the first. */
+  get answeredAt(): number {
+    return this.#answeredAt;
   }
 
   /** Describes the latest failure of a call or probe that has opened the circuit. */
@@ -132,6 +138,7 @@ export class Circuit implements Breaker {
     if (!this.#isCurrentResult(generation)) return;
     if (this.#state === "trial") this.#close();
 
+    this.#answeredAt = sentAt;
     this.#failureRate.recordSuccess(sentAt);
     this.#probeSchedule.recordSuccess();
     this.diagnosis.recordSuccess();
@@ -176,6 +183,7 @@ export class Circuit implements Breaker {
   }
 
   #close(): void {
+    this.#answeredAt = this.#options.clock.now();
     this.#failureRate.reset();
     this.diagnosis.recordClosing();
 

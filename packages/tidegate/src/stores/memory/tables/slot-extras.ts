@@ -87,9 +87,9 @@ export class SlotExtras {
   }
 }
 
-/** Whether metadata has neither a block nor counts of earlier limits. */
-function isChoiceOnly({ blockUs, inactiveUntil }: KeyMetadata): boolean {
-  return blockUs === 0 && inactiveUntil === 0;
+/** Whether metadata has no block, no counts of earlier limits and no time of a charge. */
+function isChoiceOnly({ blockUs, inactiveUntil, chargedAt }: KeyMetadata): boolean {
+  return blockUs === 0 && inactiveUntil === 0 && chargedAt === undefined;
 }
 
 function isEmpty(metadata: KeyMetadata): boolean {
