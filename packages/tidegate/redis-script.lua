@@ -3202,13 +3202,15 @@ if nextKey or list and list[commandAt] then
                     local belongsToLimit = count2 == predecessor or F[86](count2, limit) -- wasLeftBy
                     if belongsToLimit and F[84](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                   end
-                  local fullest, obsoleteByCandidate2 = F[87](candidates), {} -- fullestOf
+                  local ownCounts, obsoleteByCandidate2 = {}, {}
                   for _2, count2 in ipairs(candidates) do
-                    local isRenamed = count2.limit.id ~= limit.id
-                    local losesUnits = count2 == fullest and F[85](count2, limit) -- overflows
-                    obsoleteByCandidate2[count2] = not (isRenamed or losesUnits)
+                    local hasSameId = count2.limit.id == limit.id
+                    obsoleteByCandidate2[count2] = hasSameId
+                    if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                   end
-                  count, obsoleteByCandidate = fullest, obsoleteByCandidate2
+                  local fullestOwn = F[87](ownCounts) -- fullestOf
+                  if fullestOwn and F[85](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                  count, obsoleteByCandidate = F[87](candidates), obsoleteByCandidate2 -- fullestOf
                 until true
                 for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                   isObsolete[candidate] = isCandidateObsolete
@@ -4085,4 +4087,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 49853b4e1e30a84a845a4e7647ee28af2de9ca42 and "user_script:12", see line 12.
+-- If an error of Redis names the script ce94fbd2dd940fd1ec92d485ac53a3b68f5fa033 and "user_script:12", see line 12.

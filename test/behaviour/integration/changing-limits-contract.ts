@@ -3,6 +3,7 @@
 // units and its period.
 
 import assert from "node:assert/strict";
+import { tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { test } from "vitest";
 import {
@@ -138,5 +139,46 @@ export function changingLimitsContract(numRuns: number, openStore: OpenStore): v
     });
 
     await fc.assert(property, { numRuns: Math.ceil(numRuns / 5) });
+  });
+
+  changingBucketsContract(openStore);
+}
+
+/** A bucket that is too small for a count puts it aside. docs/design/changed-limits.md states the price. */
+function changingBucketsContract(openStore: OpenStore): void {
+  const large = policyOf(tokenBucket({ capacity: 10, refill: "1/s" }));
+  const small = policyOf(tokenBucket({ capacity: 5, refill: "1/s" }));
+
+  test("a key that alternates between two sizes of a bucket gets at most the refill of both", async () => {
+    const { countAllowed } = await openKey(openStore);
+    const seconds = 12;
+
+    let allowed = await countAllowed([large], { count: 10 });
+    for (let second = 0; second <= seconds; second += 1) {
+      allowed += await countAllowed([small, small, large, large, small], {
+        count: 5,
+        from: second * SECOND,
+      });
+    }
+    assert.ok(allowed <= 10 + 2 * seconds, `${allowed} were allowed`);
+  });
+
+  test("a detour through a bucket with another id does not erase the count that was put aside", async () => {
+    const { countAllowed } = await openKey(openStore);
+    const otherId = policyOf(tokenBucket({ capacity: 10, refill: "60/m" }));
+
+    assert.equal(await countAllowed([large], { count: 10 }), 10);
+    assert.equal(await countAllowed([otherId, small], { count: 2 }), 0);
+    assert.equal(await countAllowed([large], { count: 10 }), 0);
+  });
+
+  test("after a bucket has shrunk, its refill starts with a check, and not with a peek", async () => {
+    const { check, peek } = await openKey(openStore);
+    await check(0, large, 10);
+
+    assert.equal((await peek(0, small, 1)).retryAfterMs, SECOND);
+    assert.equal((await peek(SECOND, small, 1)).retryAfterMs, SECOND);
+    assert.equal((await check(SECOND, small)).retryAfterMs, SECOND);
+    assert.equal((await peek(2 * SECOND, small, 1)).allowed, true);
   });
 }

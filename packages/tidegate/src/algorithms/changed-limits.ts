@@ -90,13 +90,15 @@ function chooseStart(
   const candidates = unexpired
     .filter((count) => count === earlier || belongsTo(count, limit))
     .sort((a, b) => usedOf(b, now) - usedOf(a, now));
-  const [fullest, ...others] = candidates;
+  const [fullest] = candidates;
   if (fullest === undefined) return { kind: "no count", replaces: [] };
 
   // A count with another id, as from before the limit got a name, stays in case that id comes back.
-  const covered = overflows(fullest, limit, now) ? others : candidates;
-  const replaces = covered.filter((count) => hasSameId(count.limit, limit));
-  return { kind: "converted", count: fullest, replaces };
+  const ownCounts = candidates.filter((count) => hasSameId(count.limit, limit));
+  // A larger bucket that returns finds only the counts with its id. So the fullest of these must stay if it overflows.
+  const [fullestOwn, ...otherOwn] = ownCounts;
+  const losesUnits = fullestOwn !== undefined && overflows(fullestOwn, limit, now);
+  return { kind: "converted", count: fullest, replaces: losesUnits ? otherOwn : ownCounts };
 }
 
 /** Splits the state of a key into one count for each limit. They have their own numbers, but share the entries. */

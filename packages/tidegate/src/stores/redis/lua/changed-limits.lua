@@ -78,13 +78,21 @@ local function chooseCount(counts, predecessor, limit)
   end
 
   local candidates = findCandidates(counts, predecessor, limit)
-  local fullest, obsoleteByCandidate = fullestOf(candidates), {}
+  local ownCounts, obsoleteByCandidate = {}, {}
   for _, count in ipairs(candidates) do
-    local isRenamed = count.limit.id ~= limit.id
-    local losesUnits = count == fullest and overflows(count, limit)
-    obsoleteByCandidate[count] = not (isRenamed or losesUnits)
+    local hasSameId = count.limit.id == limit.id
+    obsoleteByCandidate[count] = hasSameId
+    if hasSameId then
+      ownCounts[#ownCounts + 1] = count
+    end
   end
-  return fullest, obsoleteByCandidate
+
+  -- A larger bucket that returns finds only the counts with its id. So the fullest of these must stay if it overflows.
+  local fullestOwn = fullestOf(ownCounts)
+  if fullestOwn and overflows(fullestOwn, limit) then
+    obsoleteByCandidate[fullestOwn] = false
+  end
+  return fullestOf(candidates), obsoleteByCandidate
 end
 
 -- Returns the state with which a limit continues a count of its family.
