@@ -82,6 +82,22 @@ test("trap 40: a denial that no wait helps has no short reset, and tells the cli
   }
 });
 
+test("of two denied descriptors, the headers show the longer wait", async (context) => {
+  const { ask, call } = await serveEdge(context);
+  // The user's window ends in decades, and the quota's with the month.
+  const quota = costing("month=acme", 5_000_000_000);
+  await ask(costing("user=ann", 3), quota);
+
+  for (const descriptors of [
+    ["user=ann", quota],
+    [quota, "user=ann"],
+  ]) {
+    const { responseHeadersToAdd } = await call(requestOf(...descriptors));
+    const headers = new Map(responseHeadersToAdd!.map(({ key, value }) => [key, value]));
+    assert.match(headers.get("RateLimit")!, /^"user";/);
+  }
+});
+
 test("with gossip, the rule of an imported file decides instead of an override", async (context) => {
   const peers = "peers: { members: [127.0.0.1:1], port: 0, secret: a-secret-for-this-test }";
   const { ask, log } = await serveFiles(context, {

@@ -12,6 +12,7 @@ import { Circuit } from "../../../../src/coordination/central/breaker/circuit.ts
 import { PendingCall } from "../../../../src/coordination/central/queue/pending-call.ts";
 import { withinTimeout } from "../../../../src/coordination/central/queue/timed-call.ts";
 import { NoAnswerError, Timeout } from "../../../../src/coordination/central/queue/timeout.ts";
+import { OVERLOADED } from "../../../../src/errors.ts";
 import { createFaultyStore } from "../../../support/faulty-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualScheduler } from "../../../support/manual-scheduler.ts";
@@ -337,4 +338,15 @@ test("a single call without an answer ends at its timeout", async () => {
   scheduler.endTick();
 
   await rejection;
+});
+
+test("trap 32: a call that ends in overload casts no vote, so a flood cannot open the circuit", async () => {
+  const { circuit, timer, scheduler, votes } = createTestCircuit();
+  const call = startCall(circuit);
+  scheduler.endTick();
+
+  call.reject(OVERLOADED);
+  assert.equal(await call.answer, REPLACEMENT);
+  assert.deepEqual(votes, []);
+  assert.equal(timer.size, 0);
 });
