@@ -20,6 +20,8 @@ export interface PortSettings extends Address {
   readonly hostSetting?: string;
   /** Whether other processes of the same user may listen there too. */
   readonly reusePort?: boolean;
+  /** A further sentence for the error, if the port is in use. */
+  readonly adviceIfInUse?: string;
 }
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -43,7 +45,7 @@ export class ListenError extends TidegateError {
 }
 
 function describe(
-  { name, host, port, setting, hostSetting = "host" }: PortSettings,
+  { name, host, port, setting, hostSetting = "host", adviceIfInUse }: PortSettings,
   cause: unknown,
   nameOf: (setting: string) => string,
 ): string {
@@ -54,5 +56,6 @@ function describe(
     ? `Set ${nameOf(hostSetting)} to an address of this machine.`
     : `Stop that program, or choose another port with ${nameOf(setting)} (0: any free port).`;
   const reason = REASONS[code] ?? messageOf(cause);
-  return `cannot listen on port ${port} of ${host} for ${name}: ${reason}.\n${remedy}`;
+  const advice = code === "EADDRINUSE" && adviceIfInUse ? `\n${adviceIfInUse}` : "";
+  return `cannot listen on port ${port} of ${host} for ${name}: ${reason}.\n${remedy}${advice}`;
 }

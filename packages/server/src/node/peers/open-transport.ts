@@ -59,6 +59,8 @@ export async function openTransport(
       port,
       setting: "peers.port",
       hostSetting: "peers.host",
+      adviceIfInUse:
+        "Each process needs its own port for gossip, even the workers of node:cluster or PM2.",
     };
     throw new ListenError(listener, cause);
   }

@@ -103,7 +103,10 @@ test("a start fails if the port for peers is in use", async (context) => {
   const { port } = (await startNode(context)).transport;
   const settings = settingsWith({ members: [`127.0.0.1:${port}`], port });
 
-  await assert.rejects(startTestService(context, settings), { field: "peers.port" });
+  await assert.rejects(startTestService(context, settings), {
+    field: "peers.port",
+    message: /own port for gossip, even the workers of node:cluster or PM2/,
+  });
 });
 
 test("a start with peers fails if the default policy is unknown", async (context) => {

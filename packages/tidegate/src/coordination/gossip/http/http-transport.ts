@@ -45,7 +45,10 @@ export interface HttpTransportTelemetry {
 
 /** Options of httpTransport(). */
 export interface HttpTransportOptions {
-  /** The address to listen on, such as "0.0.0.0:8083". Port 0 is any free port. */
+  /**
+   * The address to listen on, such as "0.0.0.0:8083". Port 0 is any free port. Each process needs its own port, even a
+   * worker of node:cluster or PM2.
+   */
   readonly listen: string;
   /**
    * All nodes, as a list of addresses or as a DNS name that has the address of each: `{ dns: "tidegate-peers:8083" }`.

@@ -13,6 +13,9 @@ import { MAX_REQUEST_BYTES } from "./protocol.ts";
 
 const MAX_CONNECTIONS = 4_096;
 
+const ONE_PORT_EACH =
+  "give each process its own port, even the workers of node:cluster or PM2, and list them all in members";
+
 /** Durations are in milliseconds. */
 const SERVER_SETTINGS = {
   // A request, or a TLS handshake, has five seconds to arrive.
@@ -94,13 +97,17 @@ function createPeerServer(tls: PeerTls | undefined, listener: RequestListener): 
 function startListening(server: Server, address: PeerAddress): Promise<void> {
   return new Promise((resolve, reject) => {
     // This listener is never removed, because a later error without a listener would end the process.
-    server.on("error", (error) => {
+    server.on("error", (error: NodeJS.ErrnoException) => {
       const expected = `a free address of this machine: ${error.message}`;
-      reject(invalid({ path: ["listen"], expected }, "INVALID_OPTION", error));
+      const remedy = error.code === "EADDRINUSE" ? ONE_PORT_EACH : undefined;
+      reject(invalid({ path: ["listen"], expected, remedy }, "INVALID_OPTION", error));
     });
 
     // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
-    server.listen(address.host === "::" ? { port: address.port } : { ...address }, resolve);
+    const bindTo = address.host === "::" ? { port: address.port } : address;
+    // By default, the workers of node:cluster share a port. They would all have one address, so none would send its
+    // counts to the others, and each would allow the whole limit.
+    server.listen({ ...bindTo, exclusive: true }, resolve);
   });
 }
 
