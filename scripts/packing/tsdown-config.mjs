@@ -17,6 +17,7 @@ import {
   keepModuleUrls,
   shipScenarios,
 } from "./command-bundle.mjs";
+import { keepCommonJsFiles } from "./common-js-files.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const isCoreLibrary = manifest.name === "tidegate";
@@ -62,12 +63,10 @@ const common = {
 /** Code that several entry points use goes into shared chunks, so each class exists once. */
 const library = {
   ...common,
-  plugins: isCoreLibrary ? [listLicences] : [],
+  plugins: isCoreLibrary ? [listLicences, keepCommonJsFiles] : [],
   outputOptions: {
     chunkFileNames: "chunks/[name]-[hash].js",
     esModule: true,
-    // The bundler of an application must see the plain `require("ioredis")`.
-    polyfillRequire: false,
   },
 };
 

@@ -55,11 +55,9 @@ function buildProblems(manifest: Manifest, subpath: string, target: ExportTarget
   const commonJs = `./dist/cjs/${name}.js`;
   const hasCommonJs = manifest.main !== undefined;
 
-  // For a server, webpack gets the CommonJS build, so that each of its versions bundles ioredis.
-  const webpack = manifest.peerDependencies?.ioredis && { node: commonJs };
   // Node and bundlers take the ES module also for require(), so that an application has one copy of the package.
   const conditions = hasCommonJs
-    ? { webpack, "module-sync": esm, module: esm, require: commonJs }
+    ? { "module-sync": esm, module: esm, require: commonJs }
     : { types: `./dist/${name}.d.ts` };
   const expected = JSON.stringify({ [SOURCE]: source, ...conditions, default: esm });
   if (JSON.stringify(target) !== expected) return [`${subpath} must be ${expected}`];

@@ -6,9 +6,11 @@ import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
 import { invalid } from "../../../options/problem.ts";
 import type { RedisUrl } from "../../../options/redis-url.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 import type { Random } from "../../../ports/random.ts";
 import { isReadOnly, NO_MOCK } from "../faults.ts";
 import { CALL_TIMEOUT_MS } from "../timeouts.ts";
+import * as bundledIoredis from "./bundled-ioredis.cjs";
 import { type Login, sentinelConnector, serverConnector } from "./connectors.ts";
 import { PASSWORD_TIMEOUT_MS } from "./rotating-password.ts";
 
@@ -157,18 +159,18 @@ function requireIoredis(): typeof Ioredis {
   }
 }
 
-/** @param cause why ioredis was not found among the packages. */
+/**
+ * An application that is bundled into one file has no packages beside it, but its bundle may contain ioredis.
+ * @param cause why ioredis was not found among the packages.
+ */
 function requireBundledIoredis(cause: unknown): typeof Ioredis {
-  try {
-    // An ES module has no `require`, unless it is bundled. (webpack gets our CommonJS build: see package.json.)
-    if (typeof require === "undefined") throw cause;
+  const { ioredis, error = cause } = bundledIoredis.tryRequire?.() ?? {};
+  // If ioredis is not installed, Vite puts an empty module in its place.
+  if (ioredis?.Command !== undefined) return ioredis;
 
-    // An application that is bundled into one file has no packages beside it. The bundler replaces this call with
-    // its copy of ioredis. The call must stand within `try`, or bundling would fail if ioredis is not installed.
-    return require("ioredis");
-  } catch (error) {
-    const [remark] = (error as Error).message.split("\n");
-    const wrong = "needs the package ioredis: run `npm install ioredis`, or pass a client";
-    throw invalid({ path: ["url"], wrong, remark }, "INVALID_OPTION", error);
-  }
+  const wrong = "needs the package ioredis, which could not be loaded";
+  const [remark] = messageOf(error).split("\n");
+  const remedy =
+    "run `npm install ioredis` and build again, deploy it beside your bundle, or pass a client";
+  throw invalid({ path: ["url"], wrong, remark, remedy }, "INVALID_OPTION", error);
 }
