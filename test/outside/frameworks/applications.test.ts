@@ -16,6 +16,7 @@ import { Terminal } from "tidegate-test-support/terminal";
 import { beforeAll, describe, type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
+import { NUXT_FILES } from "./projects.ts";
 
 const SLOW = { tags: "release", timeout: 900_000 };
 /** No policy has the plan "retired", so each shop must print a warning. */
@@ -267,15 +268,6 @@ test("the tab SvelteKit charges a page once, and lets it prerender", SLOW, () =>
     await serve(terminal, SHOPS.sveltekit.start, seeDenial);
   }),
 );
-
-const NUXT_FILES = {
-  "package.json": '{ "type": "module", "dependencies": { "nuxt": "4.7.1" } }',
-  "nuxt.config.js":
-    'export default { devtools: false, routeRules: { "/catalog": { prerender: true } } };',
-  "server/api/price.js": "export default defineEventHandler(() => 42);",
-  "app/app.vue": `<script setup>const { data } = await useFetch("/api/price"); await $fetch("/api/price");</script>
-    <template><h1>price: {{ data }}</h1></template>`,
-};
 
 test("the tab Nuxt charges a page once, and lets it prerender", SLOW, () =>
   followPage("docs/start/http.md#Nuxt", async (terminal, block) => {

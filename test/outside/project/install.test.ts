@@ -11,16 +11,7 @@ import { startRedis } from "tidegate-test-support/redis-server";
 import { Terminal } from "tidegate-test-support/terminal";
 import { afterAll, beforeAll, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
-
-/** The rest of a Nest application, around the module that the page shows. */
-const NEST_MAIN = `
-import { Controller, Get, Module } from "@nestjs/common";
-import { NestFactory } from "@nestjs/core";
-import { AppModule } from "./app.module.js";
-@Controller() class Hello { @Get() hello() {} }
-@Module({ imports: [AppModule], controllers: [Hello] }) class Root {}
-await (await NestFactory.create(Root)).listen(3000, "localhost");
-`;
+import { NEST_MAIN, NEST_PACKAGES, NEXT_PACKAGES, pinned } from "../frameworks/projects.ts";
 
 /** Its folder gets the tarballs, from the first block of docs/install.md. */
 const clone = new Terminal();
@@ -33,9 +24,9 @@ afterAll(() => clone.stop());
 /** Rewrites an `npm install`: Tidegate's packages become tarballs, and others get the version of this repository. */
 function withPinnedPackages(code: string): string {
   const pin = (name: string) => {
+    if (!name.startsWith("tidegate")) return pinned(name);
     const { version } = JSON.parse(read(`node_modules/${name}/package.json`));
-    const file = `${name}-${version}.tgz`;
-    return name.startsWith("tidegate") ? `${clone.directory}/${file}` : `${name}@${version}`;
+    return `${clone.directory}/${name}-${version}.tgz`;
   };
   return code.replace(/(?<=npm install ).*/, (line) => {
     const names = line.split(" ");
@@ -113,9 +104,7 @@ test("the tab NestJS leads to a 429", () =>
   followPage("docs/start/http.md#NestJS", async (terminal, block) => {
     await terminal.write("package.json", '{ "type": "module" }');
     await terminal.write("src/main.ts", NEST_MAIN);
-    await terminal.run(
-      withPinnedPackages("npm install @nestjs/common @nestjs/core @nestjs/platform-express"),
-    );
+    await terminal.run(`npm install --prefix . ${NEST_PACKAGES}`);
     await terminal.run(withPinnedPackages(block("npm install")));
     await terminal.write("src/app.module.ts", block("AppModule"));
 
@@ -129,7 +118,7 @@ test("the tab NestJS leads to a 429", () =>
 
 test("the tab Next.js leads to a 429", () =>
   followPage("docs/start/http.md#Next.js", async (terminal, block) => {
-    await terminal.run("npm install --prefix . next@16.5.3 react@19.2.0 react-dom@19.2.0");
+    await terminal.run(`npm install --prefix . ${NEXT_PACKAGES}`);
     await terminal.run(withPinnedPackages(block("npm install")));
     await terminal.write("app/api/hello/route.js", block("export const GET"));
     await terminal.start("NEXT_TELEMETRY_DISABLED=1 npx next dev --hostname localhost", "3000");
