@@ -3,8 +3,9 @@
 
 import assert from "node:assert/strict";
 import { systemTimer } from "tidegate/internal";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { test, vi } from "vitest";
-import { missFirstAddress } from "../../../test/behaviour/store-faults/busy-start.ts";
+import { blockProcess, missFirstAddress } from "../../../test/behaviour/store-faults/busy-start.ts";
 import { API, connect, decide, serve } from "./support.ts";
 
 test("a pause of the process during a call is no outage of the service", async (t) => {
@@ -33,6 +34,21 @@ test("a pause of the process during a call is no outage of the service", async (
   vi.restoreAllMocks();
 
   assert.deepEqual(decisions, ["local allows", "local allows"]);
+});
+
+test("after a freeze, a check tries the service in place of a probe", {
+  tags: "long",
+}, async (t) => {
+  const proxy = await startFaultProxy({ target: (await serve(t)).port });
+  t.onTestFinished(() => proxy.stop());
+  const client = connect(t, { url: `http://127.0.0.1:${proxy.port}` });
+  await proxy.turn({ kind: "refuse" });
+  await assert.rejects(client.ping());
+
+  await proxy.turn({ kind: "pass" });
+  blockProcess(1_500);
+
+  assert.equal(await decide(client), "local allows");
 });
 
 for (const [name, options] of Object.entries({ "node:http": {}, fetch: { fetch } })) {

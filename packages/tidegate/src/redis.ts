@@ -6,6 +6,7 @@ import { IS_WORKER } from "./platform/node-module.ts";
 import { APPLICATION_DEFAULTS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { StoreLink } from "./ports/shared-store.ts";
+import { watchFreezes } from "./runtime/freeze-watch.ts";
 import { outsideRequest } from "./runtime/outside-request.ts";
 import { watchPauses } from "./runtime/pause-watch.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
@@ -96,6 +97,7 @@ function openStore(options: ValidOptions): RedisStore {
     timer: systemTimer,
     clock: createSystemClock(),
     watchPauses,
+    watchFreezes,
     splitsTicks: canSplitTicks(commands, options),
     ...chooseBackgroundChecks(commands, options),
   });

@@ -16,6 +16,7 @@ import {
   type Outage,
   outageAtStart,
   outageLater,
+  recoversWhileFrozen,
   survives,
 } from "./outages.ts";
 import { LIMIT, type Node, type Scene } from "./scene.ts";
@@ -29,7 +30,7 @@ export interface Fault<Effect> {
   /**
    * - "patient": no call should time out, so timeouts are extended.
    * - "waits": it waits for seconds. It runs beside the others of this kind.
-   * - "heavy": it computes for seconds.
+   * - "heavy": it computes for seconds, or blocks the process.
    */
   readonly pace?: "patient" | "waits" | "heavy";
   run(scene: Scene, cause: () => Promise<Effect>): Promise<void>;
@@ -87,6 +88,12 @@ export const FAULTS = {
       await assert.rejects(scene.open().limiter.usage({ policy: "api", key: "k" }), isUnavailable);
       await survives(node, outage);
     },
+  }),
+  frozenProcess: fault({
+    title: "it is back, and the process is frozen between requests",
+    rule: "The next check tries the store, in place of a probe",
+    pace: "heavy",
+    run: recoversWhileFrozen,
   }),
 
   // Trouble with a connection

@@ -53,13 +53,16 @@ export type Network = Awaited<ReturnType<typeof startNetwork>>;
 /** Makes the store as slow as a distant one. */
 const delay = ({ proxy }: Network) => proxy.turn({ kind: "delay", ms: 20 });
 
+async function refuse({ proxy, heal }: Network) {
+  await proxy.turn({ kind: "refuse" });
+  return { reason: /ECONNREFUSED.*check .* url/i, repair: heal };
+}
+
 /** How to cause each fault. faults.ts says what each must return. */
 export const NETWORK_CAUSES = {
   // Outages: each returns the reason that the warning must give, and its repair.
-  async down({ proxy, heal }) {
-    await proxy.turn({ kind: "refuse" });
-    return { reason: /ECONNREFUSED.*check .* url/i, repair: heal };
-  },
+  down: refuse,
+  frozenProcess: refuse,
   async moved({ proxy, heal }) {
     await proxy.turn({ kind: "drop", percent: 100 });
     return { reason: /answer|connection/i, repair: heal };

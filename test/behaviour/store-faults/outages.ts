@@ -6,7 +6,12 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
+import { unhurried } from "tidegate-test-support/patient";
+import { blockProcess } from "./busy-start.ts";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
+
+/** Longer than the second after which a process counts as frozen, and than the first delays of a serverless store. */
+const FREEZE_MS = 1_500;
 
 export interface Outage {
   /** What the warning about the outage must say. */
@@ -78,6 +83,23 @@ export async function outageLater(scene: Scene, cause: () => Promise<Outage>): P
   await survives(node, await cause());
   assert.equal(await node.used("before"), 5);
   assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
+}
+
+/** The process cannot run between the repair of its store and the next request, so it has not finished a probe. */
+export async function recoversWhileFrozen(
+  scene: Scene,
+  cause: () => Promise<Outage>,
+): Promise<void> {
+  const { repair } = await cause();
+  const node = scene.open();
+  await node.warns("TIDEGATE_STORE_UNAVAILABLE");
+
+  await repair();
+  blockProcess(FREEZE_MS);
+
+  assert.equal(await unhurried(() => node.take("k")), "store");
+  assert.equal(node.messagesOf("TIDEGATE_STORE_BACK").length, 1);
+  assert.equal(await node.used("k"), 1);
 }
 
 /** The store goes back to its state at `cause`, when only an earlier node had used it. The later node must warn. */

@@ -62,17 +62,20 @@ function keepWriting(file: string): () => void {
   };
 }
 
+/** Puts a file in the place of the parent folder. */
+function blockFolder({ parent }: { parent: string }) {
+  rmSync(parent, { recursive: true });
+  writeFileSync(parent, "");
+  return { reason: /ENOTDIR.*choose another directory/, repair: () => rmSync(parent) };
+}
+
 faultSuite(
   "SQLite",
   createSite,
   {
     // Outages: each returns the reason that the warning must give, and its repair.
-    down({ parent }) {
-      // A file takes the place of the parent folder.
-      rmSync(parent, { recursive: true });
-      writeFileSync(parent, "");
-      return { reason: /ENOTDIR.*choose another directory/, repair: () => rmSync(parent) };
-    },
+    down: blockFolder,
+    frozenProcess: blockFolder,
     password: "no password",
     permission({ parent }) {
       const user = process.geteuid!();

@@ -1,5 +1,6 @@
 // One batch of calls, and its way through the endpoints of the service. It tries them in order, within one timeout, but
 // moves on only if it is certain that the calls were not carried out. Otherwise their units could be charged twice.
+// A batch without calls is a ping. It always moves on, and has the whole timeout for each endpoint.
 
 import { type CallQueue, PendingCall, Timeout, type Timing } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/platform";
@@ -68,7 +69,8 @@ export class Batch {
       if (spentMs >= allowedMs) break;
 
       const { generation, reason } = endpoint.circuit;
-      if (!endpoint.admitBatch()) {
+      const areAllDown = endpoints.every(({ circuit }) => circuit.isOpen);
+      if (!endpoint.admitBatch({ areAllDown })) {
         reasons.push(`${endpoint.url}: ${reason}`);
         continue;
       }
@@ -81,9 +83,12 @@ export class Batch {
       } catch (error) {
         if (!this.#isOnlyBusy(error, answersBefore)) endpoint.failed(generation, messageOf(error));
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
-        spentMs += Math.max(Math.ceil((clock.now() - startedUs) / 1_000), 0);
 
-        if (!this.#isSafeToRepeat(error)) {
+        const isPing = this.#calls.length === 0;
+        if (isPing) continue;
+
+        spentMs += Math.max(Math.ceil((clock.now() - startedUs) / 1_000), 0);
+        if (!(error instanceof NotExecutedError)) {
           throw new UnavailableError(reasons, this.#untriedAfter(index, timeoutMs - spentMs));
         }
       }
@@ -95,11 +100,6 @@ export class Batch {
   #isOnlyBusy(error: unknown, answersBefore: number): boolean {
     if (error instanceof NotExecutedError) return false;
     return this.#route.context.queue.busyAnswers !== answersBefore;
-  }
-
-  /** An empty batch is a ping, which charges nothing. */
-  #isSafeToRepeat(error: unknown): boolean {
-    return error instanceof NotExecutedError || this.#calls.length === 0;
   }
 
   /** Returns a way to ask the remaining endpoints, in the time that is left. */

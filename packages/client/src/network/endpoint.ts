@@ -9,6 +9,7 @@ import {
   outsideRequest,
   systemRandom,
   type Timing,
+  watchFreezes,
 } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/platform";
 import type { ClientSettings } from "../client-options.ts";
@@ -61,9 +62,11 @@ export class Endpoint {
   }
 
   /** Returns whether a batch may be sent now. If the circuit is open, this also starts a probe that is due. */
-  admitBatch(): boolean {
+  admitBatch({ areAllDown }: { areAllDown: boolean }): boolean {
+    // While a batch waits for a healthy endpoint, even a process that is frozen between requests can probe this one.
+    // An edge runtime has no probes at all.
+    if (areAllDown || !IS_PROCESS) this.circuit.beginTrialIfDue();
     this.circuit.wake();
-    if (!IS_PROCESS) this.circuit.beginTrialIfDue();
     return this.circuit.state === "closed";
   }
 
@@ -148,6 +151,7 @@ function describeAsStore(ping: () => Promise<void>) {
     isServerless: !IS_PROCESS,
     // In a process, the probes pause while there are no calls.
     restsWhenIdle: IS_PROCESS,
+    watchFreezes,
     // Batch itself allows for a busy service, and for the time to connect.
     busyAnswers: 0,
     connecting: () => undefined,

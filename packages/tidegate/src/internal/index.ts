@@ -51,6 +51,7 @@ export { InMemory } from "../stores/memory/memory-store.ts";
 
 export { type InternalTelemetry, reportCrossed, validateTelemetry } from "../ports/telemetry.ts";
 export { afterSteps, type Timer } from "../ports/timer.ts";
+export { watchFreezes } from "../runtime/freeze-watch.ts";
 export { guardTelemetry } from "../runtime/hooks.ts";
 export { outsideRequest } from "../runtime/outside-request.ts";
 export {

@@ -42,6 +42,20 @@ export interface StoreConnection {
   connecting(): Promise<void> | undefined;
   /** @param node the name of a server; default: any. */
   ping(node?: string): void | Promise<void>;
+  /** Starts a watch for the time of an outage. Left out if the store does not run in real time. */
+  readonly watchFreezes?: (() => FreezeWatch) | undefined;
+  /**
+   * Makes calls wait for a new connection, before they try the store in place of a probe. A distant store needs longer
+   * to connect than a call's timeout, and a process that is frozen between requests cannot connect afterwards.
+   */
+  reconnect?(): void;
+}
+
+/** Notices that this process is frozen between requests, so that it cannot finish a probe in the background. */
+export interface FreezeWatch {
+  /** Returns whether the process has mostly been frozen of late. If so, it takes further freezes to get true again. */
+  claimFreeze(): boolean;
+  stop(): void;
 }
 
 /** A store on a server, such as Redis. Its calls have no timeout, and reject if the server fails. */

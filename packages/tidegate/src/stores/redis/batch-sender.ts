@@ -7,11 +7,12 @@
 //
 // A batch is in flight from #sendNow() or #sendWhenConnected() until #call() has answered it or #fail() rejected it.
 
-import { isBug, OVERLOADED } from "../../errors.ts";
+import { isBug, OVERLOADED, POSTPONED, reasonOf } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import { storeUnavailable } from "./faults.ts";
+import type { Timer } from "../../ports/timer.ts";
+import { isClientFull, storeUnavailable } from "./faults.ts";
 import { InFlight } from "./in-flight.ts";
 import { ScriptBatch } from "./protocol/batch.ts";
 import type { Pending } from "./protocol/command.ts";
@@ -27,6 +28,9 @@ const MIN_COMMANDS_TO_SPLIT = 20;
 /** The `endedAt` of a tick that still lasts. */
 const NOT_ENDED = 0;
 
+/** How long a batch that the client has refused is held back. Without a pause, its retries would block the process. */
+const CLIENT_FULL_PAUSE_MS = 5;
+
 export interface BatchOptions {
   /** Returns the Redis key for a key of a policy. */
   readonly nameOf: KeyNames;
@@ -38,6 +42,7 @@ export interface BatchOptions {
    */
   readonly splitsTicks?: boolean;
   readonly scheduler: Scheduler;
+  readonly timer: Timer;
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
   readonly clock: Clock;
 }
@@ -194,8 +199,17 @@ export class BatchSender {
       }
       this.#inFlight.endCall(batch.size);
     } catch (error) {
-      this.#fail(batch, error);
+      if (isClientFull(reasonOf(error))) this.#postpone(batch);
+      else this.#fail(batch, error);
     }
+  }
+
+  /**
+   * Hands a batch that was never sent back to the limiter's queue. A client fills up both in a burst and in an outage,
+   * and the queue tells the two apart by whether Redis keeps answering.
+   */
+  #postpone(batch: ScriptBatch): void {
+    this.#options.timer.after(CLIENT_FULL_PAUSE_MS, () => this.#fail(batch, POSTPONED));
   }
 
   #fail(batch: ScriptBatch, error: unknown): void {

@@ -138,6 +138,16 @@ export function isSlotMoving(reason: string): boolean {
   return /\bTRYAGAIN\b|^Too many Cluster redirections.*\b(ASK|MOVED)\b/.test(reason);
 }
 
+/**
+ * Whether a client has refused a command without sending it, because it has too many others. These are the errors of
+ * Valkey GLIDE's `inflightRequestsLimit`, and of `commandsQueueMaxLength` and `acquireTimeout` in the package `redis`.
+ */
+export function isClientFull(reason: string): boolean {
+  return /^(Reached maximum inflight requests|The queue is full|Timeout waiting for a client)/.test(
+    reason,
+  );
+}
+
 /** Whether Redis rejected a write because it is a replica. Redis 6 reports that inside the script's error. */
 export function isReadOnly(reason: string): boolean {
   return /\bREADONLY\b/.test(reason);

@@ -56,6 +56,11 @@ export class Readiness {
     return this.#attempts.pending;
   }
 
+  /** Begins another attempt, unless one is in flight. Short freezes need this, since each is too brief for a pause. */
+  reconnect(): void {
+    if (!this.#isServerless && this.connecting() === undefined) this.#attempts.begin();
+  }
+
   /** Begins to watch for pauses of this process and for lost connections. */
   watch(onWarning: (warning: Warning) => void): void {
     if (this.#isServerless) return;

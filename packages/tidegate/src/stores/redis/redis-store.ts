@@ -6,7 +6,7 @@ import type { Policy } from "../../policy/policy.ts";
 import type { Thenable } from "../../ports/awaitable.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import { partsOf } from "../../ports/parts.ts";
-import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
+import type { FreezeWatch, RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import {
   type Command,
   type Operation,
@@ -15,7 +15,7 @@ import {
   SPLIT_AGAIN,
 } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
-import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import { waitAtMost } from "../../ports/timer.ts";
 import { Announcer } from "./announcer.ts";
 import { type BatchOptions, BatchSender } from "./batch-sender.ts";
 import { DataWatch, warnOfOtherVersion } from "./health/data-watch.ts";
@@ -32,12 +32,12 @@ import { CALL_TIMEOUT_MS } from "./timeouts.ts";
 export interface RedisStoreSettings extends BatchOptions {
   /** Prefix of all Redis keys. */
   readonly prefix: string;
-  readonly timer: Timer;
   /** Settings of the test for a proxy that shards. Left out if there can be no proxy in front of Redis. */
   readonly proxy?: ShardOptions | undefined;
   /** Whether to warn if Redis loses its data. */
   readonly watchesData?: boolean;
   readonly watchPauses?: WatchPauses;
+  readonly watchFreezes?: () => FreezeWatch;
 }
 
 /**
@@ -58,6 +58,7 @@ export class RedisStore implements RemoteStore {
   readonly isServerless: boolean;
   /** Whether the client names the nodes of a Cluster. Servers that it cannot see count as one. */
   readonly isCluster: boolean;
+  readonly watchFreezes: RemoteStore["watchFreezes"];
   // Only the stores on a database need these two.
   readonly restsWhenIdle = false;
   readonly busyAnswers = 0;
@@ -85,6 +86,7 @@ export class RedisStore implements RemoteStore {
     const isCluster = namesClusterNodes(commands);
     this.isCluster = isCluster;
     this.isServerless = commands.isServerless === true;
+    this.watchFreezes = settings.watchFreezes;
     this.#commands = commands;
     this.#settings = settings;
 
@@ -167,6 +169,10 @@ export class RedisStore implements RemoteStore {
 
   connecting(): Promise<void> | undefined {
     return this.#readiness.connecting();
+  }
+
+  reconnect(): void {
+    this.#readiness.reconnect();
   }
 
   ping(node?: string): Promise<void> {

@@ -2,7 +2,9 @@
 // forget the last counts. The Redis command WAIT does that: it blocks its connection until enough replicas have all
 // earlier writes of that connection, or until its timeout, and returns their number.
 
+import { messageOf } from "../../platform/message-of.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
+import { isClientFull } from "./faults.ts";
 import { slotOf } from "./protocol/cluster-slot.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 
@@ -111,11 +113,17 @@ export class ReplicatedCommands implements RedisCommands {
   /** Rejects unless enough replicas confirm in time. */
   async #sendWait(send: (args: string[]) => Promise<unknown>, timeoutMs: number): Promise<void> {
     const needed = this.#replicas;
-    const reply = await send(["WAIT", String(needed), String(timeoutMs)]);
+    const reply = await send(["WAIT", String(needed), String(timeoutMs)]).catch(throwWaitError);
     const count = Number(reply ?? 0);
     if (count >= needed) return;
     throw new Error(`${count} of ${needed} replicas confirmed the write within ${timeoutMs} ms`);
   }
+}
+
+/** If a full client refuses a WAIT, the calls before it may still run. So they must not be sent again. */
+function throwWaitError(cause: unknown): never {
+  const reason = messageOf(cause);
+  throw isClientFull(reason) ? new Error(`WAIT could not be sent: ${reason}`, { cause }) : cause;
 }
 
 function timeForReplicas(callMs: number): number {

@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
+import { isClientFull } from "../../../src/stores/redis/faults.ts";
 import { ReplicatedCommands } from "../../../src/stores/redis/replicas.ts";
 import { settled } from "../../support/manual-timer.ts";
 
@@ -103,4 +104,14 @@ test("during a WAIT, the next tick waits too, so that its checks become one call
 
   scheduler.afterTick(() => {});
   assert.equal(passedOn.length, 2, "nothing to wait for again");
+});
+
+test("if a full client refuses only the WAIT, the call is not taken for unsent", async () => {
+  const { sent, replicated } = openFakeRedis();
+  const call = replicated.send("a", ["ONE"], TIMEOUT_MS);
+  await settled();
+
+  sent[1]!.fail(new Error("The queue is full"));
+
+  await assert.rejects(call, ({ message }: Error) => !isClientFull(message));
 });

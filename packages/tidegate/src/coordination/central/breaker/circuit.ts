@@ -4,20 +4,22 @@
 //   closed ── too many failures ──► open ── a probe is due ──► half-open ── answered in time ──► closed
 //                                     ▲────────── it fails ────────┘
 //
-// A serverless process may be frozen between requests, so it cannot probe on a timer. Its circuit goes on to "trial"
-// instead: real calls are sent again, and the first result closes or reopens it.
+// A process that is frozen between requests cannot probe on a timer. Its circuit goes on to "trial" instead: real calls
+// are sent again, and the first result closes or reopens it. With a serverless store, a trial replaces every probe.
+// With any other store, a trial begins only after the process was seen to be frozen.
 //
 // A *background call* is one that no request waits for. It has a longer timeout, so it can still use a slow server.
 
 import { type TidegateError, unavailable } from "../../../errors.ts";
 import type { Random } from "../../../ports/random.ts";
+import type { FreezeWatch } from "../../../ports/shared-store.ts";
 import type { CircuitState, InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { CallQueue } from "../queue/call-queue.ts";
 import type { Breaker } from "../queue/cohort-context.ts";
 import { Channel, type ChannelOptions } from "./channel.ts";
 import { Diagnosis, type Explanation } from "./diagnosis.ts";
 import { FailureRate } from "./failure-rate.ts";
-import { ProbeSchedule } from "./probe-schedule.ts";
+import { MAX_PROBE_DELAY_MS, ProbeSchedule } from "./probe-schedule.ts";
 import { Prober } from "./prober.ts";
 
 export interface CircuitOptions extends ChannelOptions {
@@ -43,6 +45,8 @@ export class Circuit implements Breaker {
   #state: CircuitState | "trial" = "closed";
   #generation = 0;
   #answeredAt = Number.NEGATIVE_INFINITY;
+  /** Exists from the opening of the circuit until it closes. */
+  #freezes: FreezeWatch | undefined;
 
   /** @param queue the server's queue, if another circuit has already created it. */
   constructor(server: string, timeoutMs: number, options: CircuitOptions, queue?: CallQueue) {
@@ -52,7 +56,9 @@ export class Circuit implements Breaker {
     this.diagnosis = new Diagnosis(this, this.#failureRate, options);
     this.#probeSchedule = new ProbeSchedule(timeoutMs, options);
     this.#prober = new Prober({ server, timeoutMs }, options, {
-      probeStarted: () => this.#changeState("half-open"),
+      probeStarted: () => {
+        if (this.#state === "open") this.#changeState("half-open");
+      },
       probeSucceeded: () => this.#close(),
       probeFailed: (reason) => this.#open(reason ?? this.reason),
       pingAnswered: (sentAt) => this.diagnosis.recordPingAnswer(sentAt),
@@ -117,18 +123,27 @@ export class Circuit implements Breaker {
     if (wasResting && this.#state === "open") this.#prober.probeNow();
   }
 
-  /** Call it before each call of a serverless process. */
+  /** Call it before each call. If this process cannot finish a probe, real calls may then try the server. */
   beginTrialIfDue(): void {
-    if (this.#state !== "open" || !this.#probeSchedule.isDue) return;
+    if (!this.isOpen) return;
+
+    const { store } = this.#options;
+    const isDue = store.isServerless ? this.#probeSchedule.isDue : this.#freezes?.claimFreeze();
+    if (!isDue) return;
 
     // Telemetry has no state "trial", and gets the nearest one.
-    this.#changeState("half-open");
+    if (this.#state === "open") this.#changeState("half-open");
     this.#state = "trial";
+    store.reconnect?.();
+
+    // A probe that was frozen in flight would fail, and end the trial. A new one replaces it, in case no call is sent.
+    if (!store.isServerless) this.#prober.probeAfter(MAX_PROBE_DELAY_MS);
   }
 
   /** Stops the probes for good, including one in flight. */
   stop(): void {
     this.#prober.stop();
+    this.#stopFreezeWatch();
     this.diagnosis.stop();
   }
 
@@ -178,12 +193,28 @@ export class Circuit implements Breaker {
     const { roundTripMs } = explanation;
     if (wasClosed && roundTripMs !== undefined) this.diagnosis.warnOfSlowness(roundTripMs);
 
-    // The timer starts last, so that the delay counts from the report even if a hook stalls the process.
-    if (!this.#options.store.isServerless) this.#prober.probeAfter(delayMs);
+    // The timers start last, so that they count from the report even if a hook stalls the process.
+    this.#startTimers(delayMs);
+  }
+
+  #startTimers(probeDelayMs: number): void {
+    const { store } = this.#options;
+    // A hook may have closed the limiter.
+    if (store.isServerless || this.#prober.isStopped) return;
+
+    this.#freezes ??= store.watchFreezes?.();
+    this.#prober.probeAfter(probeDelayMs);
+  }
+
+  #stopFreezeWatch(): void {
+    this.#freezes?.stop();
+    this.#freezes = undefined;
   }
 
   #close(): void {
     this.#answeredAt = this.#options.clock.now();
+    this.#prober.cancel();
+    this.#stopFreezeWatch();
     this.#failureRate.reset();
     this.diagnosis.recordClosing();
 

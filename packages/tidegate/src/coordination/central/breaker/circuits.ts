@@ -43,9 +43,8 @@ export class Circuits {
     return this.route(policy, key, timeoutMs);
   }
 
-  /** Call it before a ping. A serverless process has no probes, so real calls must try its open circuits. */
+  /** Call it before a ping. If this process cannot finish a probe, real calls must try its open circuits. */
   beginDueTrials(): void {
-    if (!this.#options.store.isServerless) return;
     for (const circuit of this.#all) circuit.beginTrialIfDue();
   }
 
@@ -81,8 +80,8 @@ export class Circuits {
   }
 
   #prepareForCall(circuit: Circuit): void {
-    // A serverless process cannot probe on a timer. When a probe is due, an open circuit lets real calls try instead.
-    if (this.#options.store.isServerless) circuit.beginTrialIfDue();
+    // A process that is frozen between requests cannot probe on a timer, so an open circuit lets real calls try.
+    circuit.beginTrialIfDue();
 
     // Probes slow down while there is no traffic. A call brings them back to their usual pace.
     circuit.wake();

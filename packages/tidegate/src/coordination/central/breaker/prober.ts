@@ -16,6 +16,8 @@ const MAX_UNANSWERED_PINGS = 8;
 /** With that many pings unanswered, only one probe in this many is sent. */
 const THROTTLED_ONE_IN = 60;
 
+const CANCELLED = /* @__PURE__ */ new Error("the probe was cancelled");
+
 interface ProbeTarget {
   readonly server: string;
   readonly timeoutMs: number;
@@ -41,6 +43,8 @@ export class Prober {
   readonly #listener: ProbeListener;
   #cancelTimer: (() => void) | undefined;
   #latestProbe: TimedCall<void> | undefined;
+  /** Increases with each cancel(), so that a probe can see whether its result still counts. */
+  #generation = 0;
   #unansweredPings = 0;
   #skippedInARow = 0;
   #isStopped = false;
@@ -55,26 +59,36 @@ export class Prober {
     return this.#isStopped;
   }
 
+  /** Plans a probe. It replaces one that is planned or in flight. */
   probeAfter(delayMs: number): void {
     if (this.#isStopped) return;
+    this.cancel();
     this.#cancelTimer = this.#options.timer.after(delayMs, () => this.#probe(), BACKGROUND);
   }
 
   /** Sends the planned probe without waiting for its timer. */
   probeNow(): void {
     if (this.#isStopped) return;
-    this.#cancelTimer?.();
+    this.cancel();
     this.#probe();
+  }
+
+  /** Drops the probe that is planned or in flight. It reports no result, but its ping goes on. */
+  cancel(): void {
+    this.#generation += 1;
+    this.#cancelTimer?.();
+    this.#latestProbe?.end(CANCELLED);
   }
 
   /** Ends the probe in flight, and sends no further ones. */
   stop(): void {
     this.#isStopped = true;
-    this.#cancelTimer?.();
-    this.#latestProbe?.end(new Error("the circuit was stopped"));
+    this.cancel();
   }
 
   async #probe(): Promise<void> {
+    const generation = this.#generation;
+    const isCancelled = () => generation !== this.#generation;
     this.#listener.probeStarted();
 
     const isThrottled = this.#unansweredPings >= MAX_UNANSWERED_PINGS;
@@ -89,15 +103,17 @@ export class Prober {
       // The time to connect does not count against the timeout.
       const connecting = this.#options.store.connecting();
       if (connecting !== undefined) await connecting;
+      if (isCancelled()) return;
 
       this.#latestProbe = withinTimeout(this.#target.timeoutMs, this.#options, () => this.#ping());
       await this.#latestProbe.answer;
     } catch (error) {
-      this.#listener.probeFailed(error instanceof NoAnswerError ? undefined : reasonOf(error));
+      const reason = error instanceof NoAnswerError ? undefined : reasonOf(error);
+      if (!isCancelled()) this.#listener.probeFailed(reason);
       return;
     }
 
-    if (!this.#isStopped) this.#listener.probeSucceeded();
+    if (!isCancelled()) this.#listener.probeSucceeded();
   }
 
   async #ping(): Promise<void> {

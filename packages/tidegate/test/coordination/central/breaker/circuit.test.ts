@@ -29,7 +29,26 @@ function createTestBreaker({ random = 0 } = {}) {
   const changes: Pick<CircuitChange, "state" | "reason">[] = [];
   const probes: { readonly atMs: number; resolve(): void; reject(error: unknown): void }[] = [];
   const startUs = clock.now();
+  /** The test sets `isFrozen`, and the circuit claims that freeze. */
+  const host = { isFrozen: false, watches: 0, reconnects: 0 };
+  const freezeWatch = {
+    claimFreeze() {
+      const { isFrozen } = host;
+      host.isFrozen = false;
+      return isFrozen;
+    },
+    stop() {
+      host.watches -= 1;
+    },
+  };
   const store = Object.assign(memoryStore(), {
+    watchFreezes() {
+      host.watches += 1;
+      return freezeWatch;
+    },
+    reconnect() {
+      host.reconnects += 1;
+    },
     isServerless: false,
     restsWhenIdle: false,
     busyAnswers: 0,
@@ -69,7 +88,7 @@ function createTestBreaker({ random = 0 } = {}) {
     else probes.at(-1)!.reject(error);
     await settled();
   };
-  return { breaker, clock, timer, changes, probes, fail, succeed, succeedAndFail, endProbe };
+  return { breaker, clock, timer, host, changes, probes, fail, succeed, succeedAndFail, endProbe };
 }
 
 // When it opens
@@ -282,6 +301,65 @@ test("a background call that succeeds while the circuit is open does not restart
   await endProbe(new Error("gone"));
 
   assert.equal(breaker.untilProbeMs, 100, "the second step of the backoff");
+});
+
+// A process that is frozen between requests
+
+test("lets real calls try the store only after a freeze, and their result decides", () => {
+  const { breaker, host, fail, succeed } = createTestBreaker();
+  fail(FAILURES_TO_OPEN);
+
+  breaker.beginTrialIfDue();
+  assert.equal(breaker.isOpen, true);
+
+  host.isFrozen = true;
+  breaker.beginTrialIfDue();
+  assert.equal(breaker.isOpen, false);
+  assert.equal(host.reconnects, 1);
+
+  fail();
+  breaker.beginTrialIfDue();
+  assert.equal(breaker.isOpen, true, "one failure is enough, and the freeze is used up");
+
+  host.isFrozen = true;
+  breaker.beginTrialIfDue();
+  succeed();
+  fail();
+  assert.equal(breaker.isOpen, false);
+  assert.equal(host.watches, 0);
+});
+
+test("a probe that was frozen in flight does not end the trial", async () => {
+  const { breaker, timer, host, changes, probes, fail, succeed, endProbe } = createTestBreaker();
+  fail(FAILURES_TO_OPEN);
+  await timer.advanceMs(FIRST_PAUSE_MS);
+
+  host.isFrozen = true;
+  breaker.beginTrialIfDue();
+  await endProbe(new Error("the connection was closed meanwhile"));
+  succeed();
+  await timer.advanceMs(HOUR_MS);
+
+  assert.deepEqual(
+    changes.map(({ state }) => state),
+    ["open", "half-open", "closed"],
+  );
+  assert.equal(probes.length, 1);
+});
+
+test("a probe ends a trial in which no call is sent", async () => {
+  for (const { error, state } of [{ state: "closed" }, { error: "gone", state: "open" }]) {
+    const { breaker, timer, host, changes, fail, endProbe } = createTestBreaker();
+    fail(FAILURES_TO_OPEN);
+
+    host.isFrozen = true;
+    breaker.beginTrialIfDue();
+    await timer.advanceMs(500);
+    assert.equal(breaker.isOpen, false, "calls still pass while the probe is in flight");
+    await endProbe(error);
+
+    assert.equal(changes.at(-1)!.state, state);
+  }
 });
 
 // Steps of the clock
