@@ -586,6 +586,13 @@ cases:
     - { settle: {}, expect: { settled: true } }
     - { warnings: {}, expect: { count: 3 } }
 
+  a ping reaches the second endpoint if the first is silent, and so do the checks after it:
+    - open: { url: [counted, service], timeoutMs: 2000 }
+    - service: hang
+    - { ping: {}, expect: {} }
+    - { check: { policy: many }, expect: { source: local, remaining: 999 } }
+    - { seen: {}, expect: { probe: true, call: null } }
+
   a call whose answer is lost is never sent again:
     - open: { url: [lossy, service] }
     - { check: { policy: many }, expect: { allowed: true, source: fail-open } }

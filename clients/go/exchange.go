@@ -67,7 +67,11 @@ func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 		if err == nil || errors.Is(err, errOverload) {
 			return received, err
 		}
-		if !x.isSafeToResend(err) {
+
+		if isPing := x.callCount == 0; isPing {
+			// A ping charges nothing and delays no request, so each endpoint gets the whole timeout.
+			start = time.Now()
+		} else if !isSafeToResend(err) {
 			break
 		}
 	}
@@ -117,8 +121,8 @@ func (x *exchange) tryEndpoint(e *endpoint, deadline time.Time) (reply, error) {
 func (r *remote) warnQueuedCalls() { r.failedAt.setNow() }
 
 // isSafeToResend reports whether a failed attempt has certainly charged nothing.
-func (x *exchange) isSafeToResend(err error) bool {
-	return x.callCount == 0 || errors.Is(err, transport.ErrNotSent) || errors.Is(err, errUnauthorized)
+func isSafeToResend(err error) bool {
+	return errors.Is(err, transport.ErrNotSent) || errors.Is(err, errUnauthorized)
 }
 
 func (x *exchange) timeoutFor(e *endpoint) time.Duration {

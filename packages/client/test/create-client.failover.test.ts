@@ -31,6 +31,15 @@ test("a missing socket or a stopped service sends the call to the next endpoint"
   assert.equal(await decide(clientWithDeadEndpoints), "local allows");
 });
 
+test("a ping moves on after a lost answer, although a check of the same tick does not", async (t) => {
+  const { url, port } = await serve(t);
+  const client = connect(t, { url: [await startLossyProxy(t, port), url] });
+
+  const [decision] = await Promise.all([decide(client), client.ping()]);
+
+  assert.equal(decision, "fail-open allows");
+});
+
 test("an overloaded service sends the call to the next endpoint", async (t) => {
   const { url } = await serve(t);
   const stopped = await serve(t);

@@ -96,9 +96,12 @@ export class Batches {
     return batches;
   }
 
-  /** Resolves when the service has answered the batch of this tick, which may be empty. Rejects like `send`. */
+  /**
+   * Resolves when an endpoint has answered an empty batch. No call joins that batch, because it could then not move on
+   * from a silent endpoint. Rejects like `send`.
+   */
   async ping(): Promise<void> {
-    await (this.#open ?? this.#begin()).reply;
+    await this.#schedule().reply;
   }
 
   /**
@@ -118,11 +121,12 @@ export class Batches {
   }
 
   #batchWithRoom(requestCount: number, bytes: number): ScheduledBatch {
-    return this.#open?.batch.hasRoom(requestCount, bytes) ? this.#open : this.#begin();
+    if (!this.#open?.batch.hasRoom(requestCount, bytes)) this.#open = this.#schedule();
+    return this.#open;
   }
 
-  /** Opens a batch, which is sent at the end of this tick. */
-  #begin(): ScheduledBatch {
+  /** Creates a batch, which is sent at the end of this tick. */
+  #schedule(): ScheduledBatch {
     const batch = new Batch(this.#route);
     const reply = new Promise<BatchReply>((resolve) => {
       this.#route.context.timing.scheduler.afterTick(() => {
@@ -133,8 +137,7 @@ export class Batches {
 
     // A batch that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(reply);
-    this.#open = { batch, reply };
-    return this.#open;
+    return { batch, reply };
   }
 }
 

@@ -147,8 +147,11 @@ class Remote:
             try:
                 return endpoint.url, self._try_endpoint(endpoint, batch, deadline)
             except CALL_FAILURES as error:
-                is_safe_to_resend = isinstance(error, NotSentError) or batch.call_count == 0
-                if not is_safe_to_resend:
+                is_ping = batch.call_count == 0
+                if is_ping:
+                    # A ping charges nothing and delays no request, so each endpoint gets the whole timeout.
+                    timeout_start = monotonic()
+                elif not isinstance(error, NotSentError):
                     break
         raise self._outage_error()
 
