@@ -32,6 +32,10 @@ export function rejectLostCalls(client: AnyClient): void {
     client.stream?.prependOnceListener("close", () => rejectUnanswered(client));
   rejectOnClose();
   client.on?.("connect", rejectOnClose);
+
+  // If the server announces a move, as Redis Cloud does, ioredis swaps its socket without any event. The client's own
+  // "close" is still in time then. Only a Cluster takes the commands out of the queue before that, and it never swaps.
+  client.on?.("close", () => rejectUnanswered(client));
 }
 
 /** Takes the store's commands out of the queue. It rotates the queue once, so the application's keep their order. */
