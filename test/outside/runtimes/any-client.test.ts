@@ -52,8 +52,9 @@ interface Setup {
 }
 
 const PATIENT_GLIDE = GLIDE_STORE.replace("requestTimeout: 1000", "requestTimeout: 30000");
+const PATIENT_BUN = BUN_STORE.replace("idleTimeout: 3000", "idleTimeout: 90000");
 const SETUPS: Record<string, Setup> = {
-  "Bun's client": { runtime: "bun", store: BUN_STORE },
+  "Bun's client": { runtime: "bun", store: PATIENT_BUN },
   GLIDE: { runtime: "node", store: PATIENT_GLIDE },
   "GLIDE on a Cluster": {
     runtime: "node",
@@ -310,6 +311,15 @@ test("Bun's client on a Cluster fails, and the warning names the remedy", async 
 
   await Promise.all([..."abcdefgh"].map((key) => check(key)));
   await untilWarned(/it is a Redis Cluster node/);
+});
+
+test("GLIDE refuses a burst beyond its limit, and Redis still decides each check", async (t) => {
+  const setup = SETUPS["GLIDE on a Cluster"]!;
+  const store = setup.store.replace("addresses, ", "addresses, inflightRequestsLimit: 50, ");
+  const { call, untilHealed } = await startLimiter(t, { ...setup, store });
+  await untilHealed();
+
+  assert.deepEqual(await call("burst", 500), ["store"]);
 });
 
 test("the code of the page has the right types", async () => {

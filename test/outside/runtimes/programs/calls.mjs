@@ -53,6 +53,12 @@ const calls = {
   },
   addHybrid: () => limiter.setPolicy("hybrid", { ...bucketPolicy, coordination: "hybrid" }),
   redisStore,
+  /** Checks many keys at once, and returns the different sources of the decisions. */
+  async burst(count) {
+    const check = (_, key) => limiter.check({ policy: "bucket", key: `${key}` });
+    const decisions = await Promise.all(Array.from({ length: count }, check));
+    return [...new Set(decisions.map(({ source }) => source))];
+  },
   /** Responds while checks are in flight, as if the caller had left. */
   abandon(count) {
     for (let key = 0; key < count; key += 1) limiter.check({ policy: "bucket", key: `${key}` });
