@@ -24,7 +24,7 @@ import type { AfterTimeout, Batches } from "./batches.ts";
 
 /**
  * The queue allows more calls in flight the longer their timeout is. A client's default timeout is five times that of
- * a policy, which is no reason to send the service five times as much.
+ * a policy in the service, which is no reason to send the service five times as much.
  */
 const TIMEOUT_RATIO = 5;
 const MAX_DENIED_KEYS = 10_000;

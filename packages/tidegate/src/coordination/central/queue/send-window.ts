@@ -1,7 +1,7 @@
 // Bounds the calls that are in flight to one server, like the congestion window of TCP. Calls are counted by weight:
 // their work for the store, as a number of plain checks.
 
-/** The window at the default timeout of 50 ms, and the smallest one. Redis needs a few milliseconds for it. */
+/** The smallest window, which applies up to a timeout of 50 ms. Redis needs a few milliseconds for it. */
 const MIN_WINDOW = 500;
 const MAX_WINDOW = 2_500;
 /** A distant store needs more calls in flight for the same rate, and its callers have longer timeouts. */

@@ -20,7 +20,7 @@ const MIN_RECONNECT_MS = 50;
 const MAX_RECONNECT_MS = 300;
 /** Retries after TRYAGAIN and CLUSTERDOWN. The latter take 100 ms each, so they end within CALL_TIMEOUT_MS. */
 const MAX_REDIRECTIONS = 8;
-/** Short, so that all retries after TRYAGAIN end within the default timeout, and their error is the reason. */
+/** Short, so that all retries after TRYAGAIN end within a timeout of 50 ms, and their error is the reason. */
 const TRY_AGAIN_MS = 5;
 
 /**
