@@ -94,7 +94,7 @@ export function warnOfUnusedNodes(
 }
 
 /**
- * A serverless function that counts in memory has usually lost its store, as to a missing variable. It then hardly
+ * If a serverless function counts in memory, the variable with the URL of its store is usually missing. It then hardly
  * limits, because each instance starts with the whole limit. One warning for all limiters of the process is enough.
  */
 export function warnOfMissingStore(

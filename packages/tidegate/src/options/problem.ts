@@ -86,8 +86,8 @@ export function within<Result>(prefix: FieldName, check: () => Result): Result {
 }
 
 /**
- * For a caller that builds a policy from options of its own. The user has written `timeout`, so an error must not name
- * `policies.login.timeout`.
+ * Removes "policies.NAME" from the path in an error, for a caller that builds a policy from options of its own. The
+ * user of limitRequests() has written `timeout`, so an error must not name `policies.login.timeout`.
  */
 export function withoutPolicyPath<Result>(create: () => Result): Result {
   try {

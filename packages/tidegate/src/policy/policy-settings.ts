@@ -52,7 +52,7 @@ export interface PolicyBase {
    * "gossip", and if `minCredit` asks for credit.
    */
   readonly isExact?: boolean;
-  /** Those of the application's store. Without them, the policy has the defaults of the service. */
+  /** The defaults of the application's store. Without them, the policy has the defaults of the service. */
   readonly storeDefaults?: StoreDefaults | undefined;
   /** Returns the part of a limit that the node's region has. Only a policy with `regions` has it. */
   readonly partOf?: (limit: CompiledLimit) => CompiledLimit;

@@ -42,7 +42,7 @@ export interface StoreConnection {
   connecting(): Promise<void> | undefined;
   /** @param node the name of a server; default: any. */
   ping(node?: string): void | Promise<void>;
-  /** Starts a watch for the time of an outage. Left out if the store does not run in real time. */
+  /** Starts to watch for freezes of this process, during an outage. Left out if the store does not run in real time. */
   readonly watchFreezes?: (() => FreezeWatch) | undefined;
   /**
    * Makes calls wait for a new connection, before they try the store in place of a probe. A distant store needs longer
@@ -53,7 +53,7 @@ export interface StoreConnection {
 
 /** Notices that this process is frozen between requests, so that it cannot finish a probe in the background. */
 export interface FreezeWatch {
-  /** Returns whether the process has mostly been frozen of late. If so, it takes further freezes to get true again. */
+  /** Returns whether the process has recently been frozen for most of the time. If so, the sum of freezes restarts. */
   claimFreeze(): boolean;
   stop(): void;
 }

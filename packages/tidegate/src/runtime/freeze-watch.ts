@@ -13,7 +13,7 @@ import { systemTimer } from "./system.ts";
 const CHECK_INTERVAL_MS = 50;
 /** A shorter gap between two checks is the usual lateness of a timer. */
 const MIN_FREEZE_MS = 100;
-/** The sum of freezes from which a process counts as frozen. */
+/** A process counts as frozen once its freezes add up to this. */
 const FROZEN_FROM_MS = 1_000;
 /** Bounds that sum, so that a process which runs again for a second no longer counts as frozen. */
 const MAX_FROZEN_MS = 2 * FROZEN_FROM_MS;

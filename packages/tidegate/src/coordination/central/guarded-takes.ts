@@ -133,7 +133,7 @@ export class GuardedTakes {
     }
   }
 
-  /** Each part counts by itself, because the store may have room for one key of a list that it denies. */
+  /** Looks at each part separately, because the store may deny a list and still have room for one of its keys. */
   #dropRefutedDenials(take: TakeCommand, { decisions, isReplay }: Outcome, sentAt: number): void {
     // A replayed answer may be older than the denial.
     if (isReplay) return;

@@ -56,7 +56,10 @@ export class Readiness {
     return this.#attempts.pending;
   }
 
-  /** Begins another attempt, unless one is in flight. Short freezes need this, since each is too brief for a pause. */
+  /**
+   * Begins another attempt to connect, unless one is in flight. After a long freeze, the pause watch does that by
+   * itself, but it does not notice a series of short ones.
+   */
   reconnect(): void {
     if (!this.#isServerless && this.connecting() === undefined) this.#attempts.begin();
   }

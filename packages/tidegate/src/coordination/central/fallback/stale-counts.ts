@@ -12,7 +12,7 @@ import type { Policy } from "../../../policy/policy.ts";
 import type { Part } from "../../../ports/store.ts";
 import type { InMemory } from "../../../stores/memory/memory-store.ts";
 
-/** The usual window of a limit on logins, which flapping therefore cannot weaken. */
+/** This is the usual window of a limit on logins, so a flapping store cannot weaken such a limit. */
 const STALE_AFTER_US = 15 * 60_000_000;
 
 /** Returns when the store last answered in time for a part's key, in microseconds; -Infinity if it never has. */

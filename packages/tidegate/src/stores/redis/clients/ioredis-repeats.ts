@@ -33,8 +33,9 @@ export function rejectLostCalls(client: AnyClient): void {
   rejectOnClose();
   client.on?.("connect", rejectOnClose);
 
-  // If the server announces a move, as Redis Cloud does, ioredis swaps its socket without any event. The client's own
-  // "close" is still in time then. Only a Cluster takes the commands out of the queue before that, and it never swaps.
+  // If the server announces a move, as Redis Cloud does, ioredis swaps its socket without any event, so the new
+  // socket lacks our listener. The client's own "close" event covers that case. It would come too late on a Cluster,
+  // which empties the queue first, but a Cluster never swaps a socket.
   client.on?.("close", () => rejectUnanswered(client));
 }
 

@@ -63,7 +63,8 @@ export function expireInNodeRedis(
   const isReady = connection?.isReady === true;
   if (isReady && !mayMove(connection)) return send();
 
-  // The client does not show whether it is moving, but its queue then stands still. In a burst, the queue is only long.
+  // The client does not show whether it is moving, but its queue then stands still. In a burst, the queue is long but
+  // advances. So a command expires only if no other has left the queue for `waitMs`.
   const progress = isReady ? progressOf(connection) : { written: 0 };
   const signal = new CommandSignal(progress);
 
