@@ -342,7 +342,7 @@ row("`passOnStoreError`", async (t) => {
   const open = await serveBoth(
     t,
     { store: failing(), passOnStoreError: true },
-    { limiter: shared({}) },
+    { limiter: shared({ onStoreFailure: "allow" }) },
   );
 
   assert.equal((await theirsClosed()).status, 500);

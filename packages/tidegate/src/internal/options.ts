@@ -91,9 +91,9 @@ export {
   POLICY_OPTIONS,
 } from "../policy/policy-options.ts";
 export {
-  DEFAULT_TIMEOUT_MS,
   MAX_RECORD_MS,
   MAX_TIMEOUT_MS,
+  SERVICE_TIMEOUT_MS,
   suggestTimeoutMs,
 } from "../policy/policy-settings.ts";
 export { readShare } from "../policy/thresholds.ts";

@@ -28,9 +28,9 @@ const DEFAULT_ID_TTL_MS = 60_000;
 export const MAX_RECORD_MS = 86_400_000;
 
 /** The default timeout of the service, whose proxies give up early. */
-export const DEFAULT_TIMEOUT_MS = 50;
+export const SERVICE_TIMEOUT_MS = 50;
 /** The service fails open. In an application, the store brings defaults of its own. */
-const SERVICE_DEFAULTS: StoreDefaults = { timeout: DEFAULT_TIMEOUT_MS, onStoreFailure: "allow" };
+const SERVICE_DEFAULTS: StoreDefaults = { timeout: SERVICE_TIMEOUT_MS, onStoreFailure: "allow" };
 /** The default with `maxOvershoot`. Few checks then wait for the store, so it may be on another continent. */
 const CREDIT_TIMEOUT_MS = 500;
 /** The longest timeout. Tidegate's own Redis connection ends a call after a second anyway. */

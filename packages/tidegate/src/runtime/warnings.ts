@@ -22,8 +22,8 @@ const OVERLOADED: Warning = {
 
 /** The effect of an outage, for the warning of each store. */
 export const UNTIL_BACK =
-  'Until it is back, onStoreFailure decides. Under "local", which is the default of a policy, each process counts ' +
-  "the whole limit in its memory.";
+  "Until it is back, onStoreFailure decides: by default, each process counts the whole limit in its memory " +
+  "(drop-in stores have defaults of their own).";
 
 const STORE_MESSAGES = {
   back: "The shared store is available again: limits are enforced.",

@@ -1,7 +1,7 @@
 // Fits the limiter's timeout to Envoy's. Envoy says in each request how long it will wait. The store, such as Redis,
 // gets most of that time, so that a slow store is not taken for a failed one while Envoy is still waiting.
 
-import { DEFAULT_TIMEOUT_MS, MAX_TIMEOUT_MS } from "tidegate/internal/options";
+import { MAX_TIMEOUT_MS, SERVICE_TIMEOUT_MS } from "tidegate/internal/options";
 import { withDefaultTimeout } from "tidegate/internal/service";
 import type { ServiceNode } from "../../node/service-node.ts";
 import { type AskOptions, countSteps, type DescriptorCall } from "./ask-limiter.ts";
@@ -28,7 +28,7 @@ export class StoreTimeouts {
     const { limiter } = this.#defaults;
     const timeoutMs = toStoreTimeout(envoyTimeoutMs, countSteps(calls, limiter));
     // With less than the default, a caller could force a timeout, and so have its request allowed.
-    if (timeoutMs <= DEFAULT_TIMEOUT_MS) return this.#defaults;
+    if (timeoutMs <= SERVICE_TIMEOUT_MS) return this.#defaults;
 
     let options = this.#byTimeout.get(timeoutMs);
     if (options === undefined) {
