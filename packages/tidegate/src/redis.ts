@@ -12,7 +12,7 @@ import { watchPauses } from "./runtime/pause-watch.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock } from "./runtime/system-clock.ts";
 import { adaptSend } from "./stores/redis/clients/any-client.ts";
-import { adaptClient } from "./stores/redis/clients/choose-adapter.ts";
+import { adaptClient, identifyServer } from "./stores/redis/clients/choose-adapter.ts";
 import { adaptUpstash, isUpstash } from "./stores/redis/clients/upstash.ts";
 import { OwnConnection } from "./stores/redis/connection/own-connection.ts";
 import { cacheLastName, createKeyNames } from "./stores/redis/protocol/key.ts";
@@ -76,7 +76,8 @@ export function redisStore(options: RedisStoreOptions): Store {
     current: reopenIfClosed,
     link: store.isServerless ? undefined : link,
   });
-  return wrapStore(shared, valid);
+  // Stores with equal options share their counts in an outage. Two clients are equal only if they have the same server.
+  return wrapStore(shared, { ...valid, client: options.client && identifyServer(options.client) });
 }
 
 function openStore(options: ValidOptions): RedisStore {

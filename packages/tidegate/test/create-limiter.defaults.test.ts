@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
+import { Redis } from "ioredis";
 import { createLimiter, fixedWindow, type Store } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
 import { redisStore } from "tidegate/redis";
@@ -61,6 +62,24 @@ test("without its Redis, a limiter stops a guesser and serves everybody else", a
 
   assert.equal(await countAllowed(Array(20).fill("guesser")), 5);
   assert.equal(await countAllowed(Array.from({ length: 20 }, (_, index) => `user-${index}`)), 20);
+});
+
+test("in an outage, only clients of the same database share a count", async (t) => {
+  async function takeAllWith(client: Redis): Promise<boolean> {
+    client.on("error", () => {});
+    const limiter = createLimiter({
+      store: redisStore({ client }),
+      telemetry: { onWarning() {} },
+      policies: { tenants: { limits } },
+    });
+    t.onTestFinished(() => limiter.close().then(() => client.disconnect()));
+    return (await limiter.check({ policy: "tenants", key: "ada", cost: 5 })).allowed;
+  }
+  const unreachable = { port: 1, retryStrategy: () => null };
+
+  assert.equal(await takeAllWith(new Redis({ ...unreachable, db: 1 })), true);
+  assert.equal(await takeAllWith(new Redis({ ...unreachable, db: 2 })), true);
+  assert.equal(await takeAllWith(new Redis({ ...unreachable, db: 1 })), false);
 });
 
 /** Runs the statements in a new process with these variables. Returns how often it has warned of a missing store. */

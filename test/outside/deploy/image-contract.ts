@@ -47,7 +47,7 @@ const EXPECTED = [
   /^usr\/share\/doc\/[^/]+\/copyright$/,
   // Our two packages.
   /^opt\/tidegate\/packages\/(tidegate|server)\/(package\.json|LICENSE)$/,
-  /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(js|lua)$/,
+  /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(c?js|lua)$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/LICENSES\.txt$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
   /^opt\/tidegate\/packages\/server\/dist\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,

@@ -134,7 +134,9 @@ function redact<T>(value: T): T | string {
 
   // A URL has ":/" after its scheme. The IP range "2001:db8::/32" has it too, but after another colon.
   const isUrl = /[^:]:\//.test(value);
-  return isUrl ? redactUrl(value) : hideNamedPassword(value);
+  // A URL may also lack its scheme, as in "user:password@host:6379". Without a port, that could be an email address.
+  const hasLoginAndPort = /@[\w.-]+:\d/.test(value);
+  return isUrl || hasLoginAndPort ? redactUrl(value) : hideNamedPassword(value);
 }
 
 function clip(text: string): string {

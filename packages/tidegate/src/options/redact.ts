@@ -6,8 +6,8 @@ const MAY_BE_URL = /^[^:]*:.*@|:\/\//;
 /** A single colon with the text after it, unless that is a port number or the "//" of the scheme. */
 const FALSE_PORT = /([^:[]):(?!\d{1,5}(?:[,/?#]|$)|\/\/)[^,/\][]+/g;
 
-/** A "password=" at the start or after a separator, with all that follows it. */
-const NAMED_PASSWORD = /((?:^|[\s,;])password=).*/is;
+/** A "password=" outside the query of a URL, or the option of redis-cli for a password, with all that follows it. */
+const NAMED_PASSWORD = /((?<![?&])password=|\s-a\s|\s--pass\s).*/is;
 
 /**
  * Returns a URL that is safe for messages and logs: `redis://***@host:6379/0`, without user, password and
@@ -27,7 +27,8 @@ export function redactUrl(text: string): string {
   const mayBeInParameter = queryStart >= 0 && url.lastIndexOf("=", userEnd) > queryStart;
   if (mayBeInParameter) return `${url.slice(0, userStart)}***`;
 
-  const scheme = url.slice(0, Math.min(userStart, userEnd));
+  // In "password@host:6379", the first colon belongs to the port, and there is no scheme to keep.
+  const scheme = userStart <= userEnd ? url.slice(0, userStart) : "";
   return hideParameters(`${scheme}***${url.slice(userEnd)}`);
 }
 

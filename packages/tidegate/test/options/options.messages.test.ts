@@ -59,6 +59,10 @@ const VALUES_WITH_SECRETS: Record<string, () => unknown> = {
   "an instance of URL": () => new URL(SECRET_URL),
   "a list of URLs": () => [SECRET_URL],
   "a connection string": () => "host:6380,password=hunter2,ssl=True",
+  "a URL without its scheme": () => "default:hunter2@host:6379",
+  "a URL without its scheme and user": () => "hunter2@host:6379",
+  "a line of an environment file": () => "REDIS_PASSWORD=hunter2",
+  "a command": () => "redis-cli -h host -a hunter2",
 };
 
 const WRONG_PLACES: ((value: never) => unknown)[] = [

@@ -106,7 +106,9 @@ export class DenialCache {
 
     // A key that was denied 50 units may well be allowed 1. That refutes the denial only if 50 are left now.
     const hasRoomForDeniedCost = Math.max(cost, decision.remaining) >= denial.cost;
-    if (hasRoomForDeniedCost || isBlocked(denial.decision)) this.#denials.delete(policy.name, key);
+    // An answer about another limit, or after a block, does not show what is left. In doubt, we serve the caller.
+    const isAboutOtherLimit = decision.limitName !== denial.decision.limitName;
+    if (hasRoomForDeniedCost || isAboutOtherLimit) this.#denials.delete(policy.name, key);
   }
 
   /** If it is time to ask the store about a key's denial again, returns its cost. The caller must then do so. */

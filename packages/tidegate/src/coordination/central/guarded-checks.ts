@@ -104,7 +104,9 @@ export class GuardedChecks {
 
   /** The caller already has the fallback's answer, but the store may have charged the key. */
   #recordLateAnswer({ operation, part }: RoutedCheck, decision: Decision, sentAt: number): void {
-    this.#context.denials.dropIfRefuted(part, decision, sentAt);
+    const { answers, denials } = this.#context;
+    answers.observe(part.policy, part.key, decision, sentAt);
+    denials.dropIfRefuted(part, decision, sentAt);
 
     // Beyond its limits, a shadow policy allows requests but charges nothing.
     const isWithinLimits = decision.allowed && !decision.shadow;

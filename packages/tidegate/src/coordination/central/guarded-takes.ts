@@ -31,6 +31,7 @@ export class GuardedTakes {
     arrived: ({ take }, outcome, sentAt) => this.#recordAnswer(take, outcome, sentAt),
     fallback: (tracked, error) => this.#giveUp(tracked, error),
     late: (tracked, outcome, sentAt) => {
+      this.#liftBlocks(tracked.take, outcome, sentAt);
       this.#dropRefutedDenials(tracked.take, outcome, sentAt);
       tracked.receiveLateAnswer(outcome);
     },
@@ -117,11 +118,9 @@ export class GuardedTakes {
   // With the store
 
   #recordAnswer(take: TakeCommand, outcome: Outcome, sentAt: number): void {
-    const { answers, denials } = this.#context;
+    const { denials } = this.#context;
     const { decision, decisions } = outcome;
-    for (const [index, { policy, key }] of take.parts.entries()) {
-      answers.observe(policy, key, decisions[index] ?? decision, sentAt);
-    }
+    this.#liftBlocks(take, outcome, sentAt);
     this.#dropRefutedDenials(take, outcome, sentAt);
 
     // A recorded denial may be old, and that of a waiter may only mean that another waiter goes first.
@@ -130,6 +129,13 @@ export class GuardedTakes {
 
     for (const [index, { policy, key, cost }] of take.parts.entries()) {
       denials.add(policy, key, cost, decisions[index]!, sentAt);
+    }
+  }
+
+  /** Ends the blocks in this node's memory of the keys that the store has allowed. */
+  #liftBlocks(take: TakeCommand, { decision, decisions }: Outcome, sentAt: number): void {
+    for (const [index, { policy, key }] of take.parts.entries()) {
+      this.#context.answers.observe(policy, key, decisions[index] ?? decision, sentAt);
     }
   }
 

@@ -5,7 +5,7 @@
 // is 5. A "hung" store keeps its calls until `thaw()` runs them, and `late` collects their late answers.
 
 import assert from "node:assert/strict";
-import { concurrency, type Limiter } from "tidegate";
+import { concurrency, type Limiter, type PolicyOptions } from "tidegate";
 import { test, vi } from "vitest";
 import type { Reservations } from "../../../src/calls/reservations/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
@@ -99,7 +99,8 @@ test("a settlement adds no part to a take that is still in flight", async () => 
   const reservation = await timeOut(guarded, () =>
     guarded.limiter.reserve({ policy: "share", key: "k" }),
   );
-  assert.equal((await guarded.limiter.settle(reservation, 1)).settled, true);
+  const settlement = await timeOut(guarded, () => guarded.limiter.settle(reservation, 1));
+  assert.equal(settlement.settled, true);
 
   const [take] = run.mock.calls[0]!;
   assert.equal(take.kind === "take" && take.parts.length, 1);
@@ -131,4 +132,41 @@ test("a late estimate is given back if the caller was denied, and stays if it wa
 
   assert.equal(await usedBy(denied), 0);
   assert.equal(await usedBy(allowed), 3);
+});
+
+/** Makes a reservation that the fallback answers, and that the store then carries out too late. */
+async function reserveTooLate(policy: PolicyOptions, cost: number, id?: string) {
+  const guarded = await startGuardedLimiter({ api: { ...policy, onStoreFailure: "local" } });
+  const { limiter, store, expire } = guarded;
+  const request = { policy: "api", key: "ada", cost };
+
+  store.set("hung");
+  const reserving = limiter.reserve(request, { id });
+  await expire();
+  const reservation = await reserving;
+  assert.equal(reservation.source, "fallback");
+
+  store.set("up");
+  store.thaw();
+  await settled();
+  return { limiter, request, reservation };
+}
+
+test("local: the true cost reaches a store that has reserved the estimate too late", async () => {
+  const { limiter, request, reservation } = await reserveTooLate({ limits }, 1);
+
+  assert.equal((await limiter.settle(reservation, 9)).settled, true);
+
+  assert.partialDeepStrictEqual(await limiter.peek(request), { source: "store", remaining: 1 });
+});
+
+test("local: a permit that was retried under its id is released in the store", async () => {
+  const policy = { limits: [concurrency({ limit: 1, ttl: "10m" })] };
+  const { limiter, request } = await reserveTooLate(policy, 1, "job");
+  const retried = await limiter.reserve(request, { id: "job" });
+  assert.partialDeepStrictEqual(retried, { source: "store", allowed: true });
+
+  await limiter.settle(retried);
+
+  assert.partialDeepStrictEqual(await limiter.peek(request), { source: "store", allowed: true });
 });

@@ -89,7 +89,7 @@ test("an error that reports an unavailable store is passed on with its message",
 // Reservations and permits in an outage
 
 test("share: a reservation made in memory is settled there, during and after the outage", async () => {
-  const { limiter, store, goDown, comeBack } = await startGuardedLimiter();
+  const { limiter, goDown, comeBack } = await startGuardedLimiter();
   await goDown();
 
   const settledInOutage = await limiter.reserve({ policy: "share", key: "k", cost: 3 });
@@ -101,9 +101,14 @@ test("share: a reservation made in memory is settled there, during and after the
   assert.partialDeepStrictEqual(settlement, { settled: true, remaining: 2, source: "fallback" });
 
   await comeBack();
-  const callsBefore = store.calls.length;
-  assert.equal((await limiter.settle(settledAfterOutage, 1)).settled, true);
-  assert.equal(store.calls.length, callsBefore);
+  const laterSettlement = await limiter.settle(settledAfterOutage, 1);
+  assert.partialDeepStrictEqual(laterSettlement, {
+    settled: true,
+    remaining: 3,
+    source: "fallback",
+  });
+  const inStore = await limiter.peek({ policy: "share", key: "k" });
+  assert.partialDeepStrictEqual(inStore, { remaining: 10, source: "store" });
 
   const unknown = await limiter.settle({ policy: "share", key: "k", id: "unknown" }, 1);
   assert.partialDeepStrictEqual(unknown, { settled: false, source: "store" });

@@ -166,3 +166,41 @@ test("an allowed answer that was overtaken by the denial does not end it", async
   await overtaken;
   assert.equal(await sourceInOutage(), "cache");
 });
+
+test("an allowed answer ends the denial even if another limit has less left", async () => {
+  const limits = [
+    fixedWindow({ name: "year", limit: LIMIT, window: "365d" }),
+    fixedWindow({ name: "minute", limit: 50, window: "1m" }),
+  ];
+  const { limiter, operator, timer, cacheDenial, sourceInOutage } = await createNodes({ limits });
+  for (const cost of [50, 20]) {
+    await operator.check({ ...ada, cost });
+    await timer.advanceMs(60_000);
+  }
+  await cacheDenial(40);
+
+  await operator.reset(ada);
+  assert.equal((await limiter.check({ ...ada, cost: 20 })).limitName, "minute");
+
+  assert.equal(await sourceInOutage(40), "fail-open");
+});
+
+for (const callName of ["check", "a list"]) {
+  test(`a late answer to ${callName} ends this node's own copy of a block`, async () => {
+    const { limiter, operator, store, clock, expire, goDown } = await createNodes({
+      onStoreFailure: "local",
+    });
+    await limiter.block(ada, "300d");
+    await operator.unblock(ada);
+    clock.advanceMs(1);
+
+    store.set("hung");
+    const asked = CALLS[callName]!(limiter);
+    await expire();
+    await asked;
+    store.thaw();
+    await goDown();
+
+    assert.equal((await limiter.check(ada)).allowed, true);
+  });
+}

@@ -74,7 +74,7 @@ export class FailureAnswers {
 
   // Changes. The two try methods return undefined if memory has changed nothing, and the command is still to be done.
 
-  /** Refunds, settles or extends units that were taken in memory. The store has never seen them, even if it is back. */
+  /** Refunds, settles or extends units that were taken in memory, even if the store is back. */
   tryChangeOwnUnits(command: ChangeCommand): Outcome | undefined {
     if (!partsOf(command).some(({ policy }) => countsInMemory(policy))) return undefined;
 

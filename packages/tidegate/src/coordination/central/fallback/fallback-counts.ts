@@ -59,6 +59,10 @@ export class FallbackCounts {
   run(command: Command, uncountedDecisions: Outcome["decisions"] = []): Outcome {
     const parts = partsOf(command);
     const outcome = this.#memory.run(this.#toLocalCommand(command));
+    if (command.kind === "settle" && outcome.done) {
+      // A settlement may be the only charge, as after an estimate of 0.
+      for (const part of parts) recordCharge(this.#memory, { ...part, cost: part.used ?? 0 });
+    }
 
     // Memory has answered for a subset of the parts. Put its answers back among the others.
     const decisions: Decision[] = [];

@@ -69,6 +69,20 @@ export function keyPrefixOf(client: Partial<IoredisLike> & { _keyPrefix?: unknow
   return String(client._keyPrefix ?? "");
 }
 
+/** The options of ioredis and node-redis that choose a server and a database. */
+const SERVER_OPTIONS = ["host", "port", "path", "db", "name", "url", "database"];
+
+/**
+ * Returns a string that differs between clients of different servers or databases, as far as their options show that.
+ * It may contain a password.
+ */
+export function identifyServer(client: unknown): string {
+  const { options, startupNodes } = asRecord(client);
+  const { socket, ...others } = asRecord(options);
+  const all = { ...others, ...asRecord(socket) };
+  return JSON.stringify([startupNodes, ...SERVER_OPTIONS.map((name) => all[name])]);
+}
+
 /** Describes a value by its type alone: its content may be a password. */
 function describeKind(value: unknown): string {
   if (value === null) return "null";

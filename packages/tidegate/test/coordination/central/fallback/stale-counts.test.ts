@@ -107,3 +107,14 @@ test("a permit outlasts a stale count", async () => {
   await flap(30);
   assert.equal(await countAllowed(CALLS.reserve), 0);
 });
+
+test("a count that only a settlement has made becomes stale too", async () => {
+  const { limiter, goDown, flap, countAllowed } = await createNode();
+  await goDown();
+  await limiter.settle(await limiter.reserve({ ...ada, cost: 0 }), 10);
+  assert.equal(await countAllowed(), 0);
+
+  await flap(16);
+
+  assert.equal(await countAllowed(), 10);
+});
