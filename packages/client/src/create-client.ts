@@ -6,13 +6,14 @@ import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
 import { createKeyCalls } from "./key-calls.ts";
 import { Remote } from "./remote.ts";
+import { rejectGrants } from "./request-bodies.ts";
 import { createReservations } from "./reservations.ts";
 
 /**
  * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service is silent
  * for longer than the timeout, the policy's `onStoreFailure` decides.
  *
- * The service owns the policies: edits such as `setPolicy` and `addGrant` throw. To have the compiler check
+ * The service owns the policies: `setPolicy`, `setOverride` and `prepareGrant` throw. To have the compiler check
  * policy names, list them: `createClient<"api" | "login">(…)`.
  * @throws TidegateError INVALID_OPTION naming the option and the expected value.
  * @example
@@ -39,8 +40,7 @@ export function createClient<Name extends string = string>(options: ClientOption
       remote.mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,
     setPolicy: rejectChange,
     setOverride: rejectChange,
-    addGrant: rejectChange,
-    deleteGrant: rejectChange,
+    prepareGrant: rejectGrants,
     deletePolicy: rejectChange,
     ping: () => remote.ping(),
     ...createClosing(

@@ -3,6 +3,7 @@
 
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
 import {
+  hasGrants,
   rejectOtherFields,
   requestsOf,
   toRequestList,
@@ -13,7 +14,7 @@ import {
   validateRequests,
   withoutId,
 } from "tidegate/internal";
-import { requestError } from "tidegate/internal/options";
+import { invalid, requestError } from "tidegate/internal/options";
 import { MAX_REQUESTS } from "./protocol.ts";
 
 /** One request, or a list. */
@@ -28,7 +29,15 @@ export function keyBody(request: KeyRequest): KeyRequest {
   }
   validateKey(key);
   rejectOtherFields(request);
+  if (hasGrants(request)) rejectGrants();
   return { policy, key, plan, limits };
+}
+
+/** The service keeps the grants of its keys itself, and applies them on all its nodes. */
+export function rejectGrants(): never {
+  const wrong = "cannot be sent to the service, which keeps its own";
+  const remedy = "give the key a grant through the admin API, or with `tidegate grant`";
+  throw invalid({ path: ["grants"], wrong, remedy }, "INVALID_REQUEST");
 }
 
 /** For one request with its cost. */

@@ -41,6 +41,7 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
 testMiddleware({
   ...EXPRESS,
   name: "Express with tidegate-client",
+  rejectsGrants: true,
   async serve(options) {
     const guards = [];
     for (const guard of options.guards) {

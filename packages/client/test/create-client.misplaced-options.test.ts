@@ -11,7 +11,7 @@ const request = { policy: "api", key: "a" };
 const work = () => assert.fail("the work ran");
 
 const UNKNOWN_POINTS_MESSAGE =
-  'unknown field "points" of the request; expected one of policy, key, cost, plan, limits';
+  'unknown field "points" of the request; expected one of policy, key, cost, plan, limits, grants';
 
 const MISTAKES: { call: (limiter: Limiter) => Promise<unknown>; message: string }[] = [
   // Wrong options of the calls that take units.
@@ -129,4 +129,13 @@ test("a check with an unknown field takes nothing, with or without an override",
 
   assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 9);
   await limiter.close();
+});
+
+test("a client rejects grants, because the service keeps its own", async () => {
+  const client = createClient({ url: "http://127.0.0.1:1" });
+  const rejection = { code: "INVALID_REQUEST", field: "grants", message: /tidegate grant/ };
+
+  assert.throws(() => client.prepareGrant(request, { id: "a", units: 1 }), rejection);
+  await assert.rejects(client.check({ ...request, grants: [{}] as never }), rejection);
+  await client.close();
 });

@@ -3,7 +3,6 @@
 
 import type { KeyOverride, PolicyOptions } from "tidegate";
 import type { PolicyEditor, PolicyEntries } from "tidegate/internal";
-import type { Grant, GrantName } from "tidegate/internal/service";
 import type { LivePolicies, Publication } from "tidegate-control";
 
 type PublishedCode = Pick<Publication, "policies" | "setsOverrides">;
@@ -11,25 +10,28 @@ type PublishedCode = Pick<Publication, "policies" | "setsOverrides">;
 export class CodePolicies implements PolicyEditor {
   /** The policies as the code alone would have them. They validate and keep each edit, but decide no request. */
   readonly #code: PolicyEntries;
-  /** The limiter's own table, which decides requests. Only grants are written to it directly. */
-  readonly #limiterEntries: PolicyEntries;
+  /** The policies whose requests have carried a grant. The limiter adds to it. */
+  readonly #withCarriedGrants: ReadonlySet<string>;
   /** Puts the operator's changes on top of the code's policies, and writes the result to the limiter. */
   readonly #live: LivePolicies;
-  /** The policies in which the code has called setOverride() or made a grant. The dashboard cannot see those. */
+  /** The policies in which the code has called setOverride() or passed a grant. The dashboard cannot see those. */
   readonly #withKeyLimits = new Set<string>();
   /** A cache, which each edit that affects it clears. */
   #published: PublishedCode | undefined;
 
   constructor(entries: PolicyEntries, live: LivePolicies) {
     this.#code = entries.copy();
-    this.#limiterEntries = entries;
+    this.#withCarriedGrants = entries.targets.policiesWithCarriedGrants;
     this.#live = live;
-    for (const name of entries.grants.policies) this.#withKeyLimits.add(name);
     for (const name of this.#code.listWritten()) this.#apply(name);
   }
 
   /** The same object until the code changes it. */
   get published(): PublishedCode {
+    for (const name of this.#withCarriedGrants) {
+      if (this.#code.named(name) !== undefined) this.#noteKeyLimits(name);
+    }
+
     this.#published ??= {
       policies: Object.fromEntries(
         this.#code.listWritten().map((name) => [name, this.#optionsOf(name)]),
@@ -49,12 +51,6 @@ export class CodePolicies implements PolicyEditor {
     if (dryRun) return;
     this.#live.updateCode(name, key);
     this.#noteKeyLimits(name);
-  }
-
-  /** Grants add up, so those of the code and those of the operator share one table. */
-  setGrant(name: GrantName, grant: Grant | undefined): void {
-    this.#limiterEntries.setGrant(name, grant);
-    this.#noteKeyLimits(name.policy);
   }
 
   delete(name: string): void {

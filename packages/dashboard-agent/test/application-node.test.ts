@@ -52,15 +52,13 @@ describe("a process", { skip: withoutRedis }, () => {
     const request = { policy: "paid", key: "ada" };
     const yearly = (limit: number) => ({ limits: [calendarWindow({ limit, per: "year" })] });
 
-    // Each edit builds on those before it. A grant adds its 5 units to whichever limit applies.
+    // Each edit builds on those before it.
     for (const { edit, limit } of [
       {
         edit: () => limiter.setPolicy("paid", { ...yearly(10), coordination: "local" }),
         limit: 10,
       },
-      { edit: () => limiter.addGrant(request, { id: "a", units: 5 }), limit: 15 },
-      { edit: () => limiter.setOverride("paid", "ada", yearly(20)), limit: 25 },
-      { edit: () => limiter.deleteGrant(request, "a"), limit: 20 },
+      { edit: () => limiter.setOverride("paid", "ada", yearly(20)), limit: 20 },
       { edit: () => limiter.setOverride("paid", "ada", undefined), limit: 10 },
     ] as const) {
       edit();

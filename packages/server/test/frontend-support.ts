@@ -114,8 +114,9 @@ export function createFakeLimiter(): FakeLimiter {
     unblock: recordingVoid("unblock"),
     reset: recordingVoid("reset"),
     block: recordingVoid("block"),
-    addGrant: unused,
-    deleteGrant: () => false,
+    prepareGrant: () => {
+      throw new Error("a frontend prepares no grants");
+    },
     deletePolicy: unused,
     setOverride: unused,
     describe: (name) => ({ ...DESCRIPTION, name }),

@@ -23,28 +23,44 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     await limiter.check({ ...request, cost: 1_000 });
     assert.equal((await limiter.check(request)).allowed, false);
 
-    limiter.addGrant(request, { id: "a", units: 500 });
-    const decision = await limiter.check({ ...request, cost: 500 });
+    const toppedUp = {
+      ...request,
+      grants: [limiter.prepareGrant(request, { id: "a", units: 500 })],
+    };
+    const decision = await limiter.check({ ...toppedUp, cost: 500 });
     assert.partialDeepStrictEqual(decision, { allowed: true, limit: 1_000 + 500, remaining: 0 });
-    const headers = rateLimitHeaders(decision, limiter.describe(policy, request.key));
+    const headers = rateLimitHeaders(decision, limiter.describe(policy, request.key, toppedUp));
     assert.match(JSON.stringify(headers), /q=1500/);
 
-    assert.equal((await limiter.check(request)).allowed, false);
+    assert.equal((await limiter.check(toppedUp)).allowed, false);
     assert.equal(await left("other"), 1_000);
 
     // Block the key, lift the block, and then move it to the larger plan.
     limiter.setOverride(policy, request.key, { blocked: true });
     limiter.setOverride(policy, request.key, undefined);
-    await limiter.check({ ...request, plan: "pro" });
-    assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
+    await limiter.check({ ...toppedUp, plan: "pro" });
+    assert.partialDeepStrictEqual((await limiter.usage(toppedUp)).limits, [
       { limit: 50_000 + 500, granted: 500, used: 1_000 + 500 + 1 },
     ]);
 
-    limiter.deleteGrant(request, "a");
+    // Without the grant, as after a cancelled purchase, its units stay counted.
     assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
       { limit: 50_000, used: 1_000 + 500 + 1 },
     ]);
-    assert.throws(() => limiter.addGrant(request, { id: "a", units: 500 }), /was taken back/);
+  });
+
+  test("a request without the key's grant neither frees nor takes its units", async () => {
+    const { limiter, request } = limiterOf(monthly(1_000));
+    const toppedUp = {
+      ...request,
+      grants: [limiter.prepareGrant(request, { id: "a", units: 500 })],
+    };
+    await limiter.settle(await limiter.reserve({ ...toppedUp, cost: 1_400 }), 1_200);
+
+    assert.equal((await limiter.check(request)).allowed, false);
+
+    assert.equal((await limiter.check({ ...toppedUp, cost: 300 })).allowed, true);
+    assert.equal((await limiter.check(toppedUp)).allowed, false);
   });
 
   for (const { change, free, pro } of [
@@ -64,13 +80,11 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
       const { limiter, request } = limiterOf(free, { plans: { pro } });
       // On a store's real clock, only a grant of the month's first day shows that it outlasts midnight.
       const at = (await limiter.usage({ ...request, plan: "pro" })).limits[0]!.periodStart;
-      limiter.addGrant(request, { id: "a", units: 500, at });
+      const grants = [limiter.prepareGrant(request, { id: "a", units: 500, at })];
+      const upgraded = { ...request, plan: "pro", grants };
 
-      assert.equal(
-        (await limiter.check({ ...request, plan: "pro", cost: 50_000 + 500 })).allowed,
-        true,
-      );
-      assert.equal((await limiter.check({ ...request, plan: "pro" })).allowed, false);
+      assert.equal((await limiter.check({ ...upgraded, cost: 50_000 + 500 })).allowed, true);
+      assert.equal((await limiter.check(upgraded)).allowed, false);
     });
 
   for (const { change, limits } of [
@@ -81,14 +95,15 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     },
   ])
     test(`used and granted units both stay if ${change}`, async () => {
-      const { limiter, policy, request, left } = limiterOf(monthly(1_000));
+      const { limiter, policy, request } = limiterOf(monthly(1_000));
       const at = (await limiter.usage(request)).limits[0]!.periodStart;
-      limiter.addGrant(request, { id: "a", units: 500, at });
-      await limiter.check({ ...request, cost: 1_200 });
+      const grants = [limiter.prepareGrant(request, { id: "a", units: 500, at })];
+      await limiter.check({ ...request, grants, cost: 1_200 });
 
       limiter.setPolicy(policy, { limits });
 
-      assert.equal(await left(), 1_000 + 500 - 1_200);
+      const { remaining } = await limiter.peek({ ...request, grants, cost: 0 });
+      assert.equal(remaining, 1_000 + 500 - 1_200);
     });
 
   test("usage shows that a grant after a trial leaves nothing", async () => {
@@ -96,9 +111,9 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     await limiter.check({ ...request, cost: 3_000 });
 
     limiter.setPolicy(policy, { limits: monthly(1_000) });
-    limiter.addGrant(request, { id: "a", units: 500 });
+    const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
 
-    assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
+    assert.partialDeepStrictEqual((await limiter.usage({ ...request, grants })).limits, [
       { granted: 500, used: 3_000, remaining: 0 },
     ]);
   });

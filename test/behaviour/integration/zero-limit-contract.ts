@@ -91,9 +91,12 @@ export function zeroLimitContract(open: OpenLimiter, suite: number): void {
       limits: [{ limit: 0, used: 0 }],
     });
 
-    limiter.addGrant(request, { id: "trial", units: 1 });
-    assert.partialDeepStrictEqual(await limiter.check(request), { allowed: true, limit: 1 });
-    assert.equal((await limiter.check(request)).allowed, false);
+    const trial = {
+      ...request,
+      grants: [limiter.prepareGrant(request, { id: "trial", units: 1 })],
+    };
+    assert.partialDeepStrictEqual(await limiter.check(trial), { allowed: true, limit: 1 });
+    assert.equal((await limiter.check(trial)).allowed, false);
   });
 
   test("a soft limit of 0 flags and counts every unit", async () => {

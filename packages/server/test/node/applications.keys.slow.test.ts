@@ -24,6 +24,28 @@ describe("explain", SUITE_OPTIONS, () => {
     setOverride: { policies: { api }, setsOverrides: ["api"] },
   };
 
+  test("has no numbers once a request has carried a grant, and an operator's grant adds to it", async (t) => {
+    const { node, startApplication } = await startDashboard(t);
+    const limits = [calendarWindow({ limit: 100, per: "year" })];
+    const limiter = await startApplication({ policies: { api: { limits, timeout: "1s" } } });
+    const grants = ["a", "b"].map((id) => limiter.prepareGrant(EVE, { id, units: 5 }));
+    const checkLimit = async () => (await limiter.check({ ...EVE, grants, cost: 0 })).limit;
+
+    assert.equal(await checkLimit(), 110);
+    await eventually(async () =>
+      assert.match((await node.explain(EVE)).summary, /^Unknown: .*grants/),
+    );
+
+    // The request has a grant with the id "b" too. It counts once.
+    for (const grant of [
+      { id: "b", units: 5 },
+      { id: "c", units: 20 },
+    ]) {
+      await node.call("POST", "/policies/api/grants", { key: EVE.key, ...grant });
+    }
+    await eventually(async () => assert.equal(await checkLimit(), 130));
+  });
+
   for (const [cause, publication] of Object.entries(publicationsByCause)) {
     test(`has no numbers with ${cause}, but shows a block`, async (t) => {
       const { node, publish } = await startDashboard(t);

@@ -3,12 +3,13 @@
 
 import { type Decision, withoutStoreFields } from "../decisions/decision.ts";
 import type { CheckRequest, Requests } from "../limiter.ts";
+import { hasGrants } from "../policy/grants/carried-grants.ts";
 import type { QueueHints } from "../policy/hints.ts";
 import { isList, rejectOtherFields, validateKey, validateUnits } from "../policy/request.ts";
 import type { Part, PolicyStore } from "../ports/store.ts";
 import type { CallContext } from "./call-context.ts";
 
-/** One request with a number as its cost, and no plan or limits of its own. */
+/** One request with a number as its cost, and no plan, limits or grants of its own. */
 type PlainRequest = CheckRequest & { readonly cost?: number | undefined };
 
 /** A valid request that its store can decide as it is. */
@@ -49,7 +50,9 @@ function isPlainRequest(request: Requests): request is PlainRequest {
   if (isList(request) || typeof request?.key !== "string") return false;
 
   const { cost, plan, limits } = request;
-  return typeof cost !== "object" && plan === undefined && limits === undefined;
+  return (
+    typeof cost !== "object" && plan === undefined && limits === undefined && !hasGrants(request)
+  );
 }
 
 export function checkDirectly(context: CallContext, check: DirectCheck): Promise<Decision> {

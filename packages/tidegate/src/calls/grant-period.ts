@@ -16,7 +16,6 @@ import {
   type GrantTerms,
   identifyWindow,
   listCounterparts,
-  longestPeriodUs,
 } from "./grant-window.ts";
 
 /** The sets of limits that a key has, or may get. */
@@ -33,8 +32,13 @@ export function buildGrant(
   { units, atUs, billingEndUs }: GrantTerms,
   limits: KeyLimits,
   found: FoundWindow,
-  windowEndUs: number,
 ): Grant {
+  // The calendar bounds the billing end. With a daily window, an end at 00:30 would otherwise hand out the units again
+  // after midnight.
+  const windowEndUs = Math.min(
+    findCalendarEnd(found.window, atUs),
+    billingEndUs ?? Number.POSITIVE_INFINITY,
+  );
   const expiryUs = billingEndUs ?? findLatestCalendarEnd(limits, found, atUs);
 
   return {
@@ -46,18 +50,8 @@ export function buildGrant(
   };
 }
 
-/**
- * Returns the end of a grant's period in a window. The billing end takes precedence over the calendar, unless it
- * is more than one period away: the end of a billing month does not apply to a daily window.
- */
-export function findBillingOrCalendarEnd(window: CalendarWindowLimit, terms: GrantTerms): number {
-  const { atUs, billingEndUs } = terms;
-  const fitsWindow = billingEndUs !== undefined && billingEndUs - atUs <= longestPeriodUs(window);
-  return fitsWindow ? billingEndUs : findCalendarEnd(window, atUs);
-}
-
 /** Returns the end of the calendar period that contains `atUs`. */
-export function findCalendarEnd(window: CalendarWindowLimit, atUs: number): number {
+function findCalendarEnd(window: CalendarWindowLimit, atUs: number): number {
   const [_previousStart, _start, end] = window.calendar.boundariesAround(atUs);
   return end!;
 }

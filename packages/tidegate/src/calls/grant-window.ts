@@ -26,11 +26,6 @@ export interface GrantTerms {
   readonly atUs: number;
   /** The end of the key's billing period, if the caller has passed it as `periodEnd`. */
   readonly billingEndUs: number | undefined;
-  /**
-   * Whether that end has passed. Applications add their saved grants again after each restart. An expired one raises
-   * nothing, so it need not fit the plans, which may have changed since.
-   */
-  readonly isExpired: boolean;
 }
 
 /** A calendar window, and the set of limits in which it was found. */
@@ -46,12 +41,11 @@ type WindowIdentity = Pick<Grant, "limit" | "ids">;
  * @throws TidegateError INVALID_OPTION if there is none, if it is ambiguous, or if `periodEnd` does not fit it.
  */
 export function chooseWindowToRaise(sets: readonly LimitSet[], terms: GrantTerms): FoundWindow {
-  const { options, atUs, billingEndUs, isExpired } = terms;
+  const { options, atUs, billingEndUs } = terms;
   const at = formatInstant(atUs);
   if (billingEndUs !== undefined && billingEndUs <= atUs) {
     throw optionError("periodEnd", `after the time of the grant, ${at}`, options.periodEnd);
   }
-  if (isExpired) return lookUpWindow(sets, options.limit);
 
   // The key may change its plan. Units that were bought for a month must not go to its daily window by default.
   if (options.limit === undefined && sets.some((set) => windowsOf(set).length > 1)) {
@@ -80,7 +74,7 @@ export function lookUpWindow(sets: readonly LimitSet[], nameOrId: string | undef
   return found;
 }
 
-export function longestPeriodUs({ period }: CalendarWindowLimit): number {
+function longestPeriodUs({ period }: CalendarWindowLimit): number {
   // A period in which daylight saving time ends is an hour longer.
   return (24 * DAYS_MAX[period] + 1) * HOUR_US;
 }

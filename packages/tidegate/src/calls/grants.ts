@@ -1,5 +1,5 @@
-// Adds and revokes grants. A grant gives one key extra units for one period of a calendar window, such as 500 more
-// requests this month. Its id is an idempotency key, because the webhook of a purchase may be delivered twice.
+// Builds grants. A grant gives one key extra units for one period of a calendar window, such as 500 more requests this
+// month. It is built once, at the purchase. An application keeps it in its database, and the service in its log.
 //
 // grant-window.ts decides which window a new grant raises, and grant-period.ts until when. policy/grants/ applies it.
 
@@ -8,22 +8,18 @@ import { readInstant } from "../options/instant.ts";
 import { MAX_UNITS, optionError, positiveInteger, validateOptions } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import { hasField } from "../platform/untyped.ts";
+import type { Grant as CarriedGrant } from "../policy/grants/carried-grants.ts";
 import type { GrantOptions } from "../policy/grants/grant-options.ts";
 import { findGrantedWindow, type Grant } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
 import { limitSetsOf } from "../policy/plans.ts";
 import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";
-import {
-  buildGrant,
-  findBillingOrCalendarEnd,
-  findCalendarEnd,
-  type KeyLimits,
-} from "./grant-period.ts";
+import { buildGrant, type KeyLimits } from "./grant-period.ts";
 import { chooseWindowToRaise, type GrantTerms, lookUpWindow } from "./grant-window.ts";
 import { type Resolved, resolve } from "./requests/resolve-request.ts";
 
-/** The service's records of a key. */
+/** What is known about a key from earlier calls. Only the service keeps such records. */
 interface KeyHistory {
   /** The key's existing grant with the same id, if there is one. */
   readonly earlier: Grant | undefined;
@@ -31,32 +27,23 @@ interface KeyHistory {
   readonly lastLimits: LimitSet;
 }
 
-/** See Limiter.addGrant(). */
-export function addGrant(context: CallContext, request: KeyRequest, options: GrantOptions): void {
+/** See Limiter.prepareGrant(). */
+export function prepareGrant(
+  context: CallContext,
+  request: KeyRequest,
+  options: GrantOptions,
+): CarriedGrant {
   const resolved = resolve(context, request);
-  const { entry, key, target } = resolved;
-  const terms = readTerms(context, options);
-  const limits = collectKeyLimits(resolved, target.limits);
-
-  const earlier = context.entries.grants.of(entry.name, key).get(options.id);
-  if (earlier !== undefined) {
-    validateRetry(earlier, options, limits.all);
-    return;
-  }
-
-  // A limiter keeps grants only in memory, so an application adds them again at every start. The key's billing day may
-  // have moved since the purchase, and with it the calendar. So a billing end from the caller is more reliable.
-  const found = chooseWindowToRaise(limits.all, terms);
-  const windowEndUs = findBillingOrCalendarEnd(found.window, terms);
-  const grant = buildGrant(terms, limits, found, windowEndUs);
-  context.editor.setGrant({ policy: entry.name, key, id: options.id }, grant);
+  const history = { earlier: undefined, lastLimits: resolved.target.limits };
+  const grant = resolveGrant(context, resolved, options, history);
+  return { id: options.id, policy: resolved.entry.name, ...grant };
 }
 
 /**
- * Like addGrant(), but returns the grant, which the service saves in its log of changes. A retry gets the earlier one.
- * @throws TidegateError as Limiter.addGrant().
+ * Returns the grant that these options describe. A retry gets the earlier one.
+ * @throws TidegateError as Limiter.prepareGrant(), or if the id has another grant.
  */
-export function buildServiceGrant(
+export function resolveGrant(
   context: CallContext,
   resolved: Resolved,
   options: GrantOptions,
@@ -69,24 +56,7 @@ export function buildServiceGrant(
     validateRetry(earlier, options, limits.all);
     return earlier;
   }
-
-  // The service builds a grant once, at the purchase, so the calendar is right and bounds the billing end. With a daily
-  // window, an end at 00:30 would otherwise hand out the units again after midnight.
-  const found = chooseWindowToRaise(limits.all, terms);
-  const calendarEndUs = findCalendarEnd(found.window, terms.atUs);
-  const windowEndUs = Math.min(findBillingOrCalendarEnd(found.window, terms), calendarEndUs);
-  return buildGrant(terms, limits, found, windowEndUs);
-}
-
-/** See Limiter.deleteGrant(). */
-export function deleteGrant(context: CallContext, request: KeyRequest, id: string): boolean {
-  const { entry, key } = resolve(context, request);
-  const grant = context.entries.grants.of(entry.name, key).get(id);
-  if (grant === undefined || grant.isUndone) return false;
-
-  // The purchase's webhook may be delivered again. Leave a tombstone, so that it cannot restore the units.
-  context.editor.setGrant({ policy: entry.name, key, id }, { ...grant, isUndone: true });
-  return true;
+  return buildGrant(terms, limits, chooseWindowToRaise(limits.all, terms));
 }
 
 function readTerms(context: CallContext, options: GrantOptions): GrantTerms {
@@ -96,11 +66,9 @@ function readTerms(context: CallContext, options: GrantOptions): GrantTerms {
   validateId(options.id ?? "");
 
   const units = positiveInteger("units", options.units, MAX_UNITS);
-  const nowUs = context.entries.clock.now();
-  const atUs = readTimeUs("at", options.at) ?? nowUs;
+  const atUs = readTimeUs("at", options.at) ?? context.entries.clock.now();
   const billingEndUs = readTimeUs("periodEnd", options.periodEnd);
-  const isExpired = billingEndUs !== undefined && billingEndUs <= nowUs;
-  return { options, units, atUs, billingEndUs, isExpired };
+  return { options, units, atUs, billingEndUs };
 }
 
 /** Overrides have an `until`, so callers try it here too. The usual error would suggest `units`, which misleads. */

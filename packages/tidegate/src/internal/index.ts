@@ -20,6 +20,7 @@ export { holdsNothing, holdsPermits, NOTHING_HELD } from "../decisions/holdings.
 export { positiveInteger, validateOptions } from "../options/options.ts";
 export { readBlockMs } from "../policy/block-duration.ts";
 export { EXACT_KEY_WARNING, looksLikePattern } from "../policy/exact-key.ts";
+export { hasGrants } from "../policy/grants/carried-grants.ts";
 export type { QueueHints } from "../policy/hints.ts";
 export {
   fieldsOf,

@@ -6,14 +6,13 @@
 
 export { contextOf } from "../calls/call-context.ts";
 export { countCheckSteps, withDefaultTimeout } from "../calls/default-timeout.ts";
-export { buildServiceGrant } from "../calls/grants.ts";
+export { resolveGrant } from "../calls/grants.ts";
 export { resetInStore, validateReset } from "../calls/key-reset.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { resolve } from "../calls/requests/resolve-request.ts";
 export { rememberedChoice } from "../calls/usage/usage.ts";
 export { awaitPermit } from "../calls/waiting/permit-wait.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
-export type { GrantName } from "../policy/grants/grant-table.ts";
 export { findRaised, type Grant } from "../policy/grants/granted-window.ts";
 
 // The answer to a denied request, so that it is the same as that of a middleware.

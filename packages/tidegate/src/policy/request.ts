@@ -9,6 +9,7 @@ import { MAX_UNITS, unknownKey } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
 import { isCallOption } from "./call-options.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
+import type { Grant } from "./grants/carried-grants.ts";
 
 /**
  * An amount, in whole numbers up to 999,999,999,999,999. A number counts for every limit. An object, such as
@@ -22,6 +23,11 @@ export interface LimitChoice {
   readonly plan?: string | undefined;
   /** Limits in place of a plan, as from a database. An override still replaces those with its ids. */
   readonly limits?: readonly Limit[] | undefined;
+  /**
+   * Extra units for the key, each from Limiter.prepareGrant(). They add up, on top of a plan and an override. Expired
+   * ones and those of other policies are ignored. A client of the service rejects them.
+   */
+  readonly grants?: readonly Grant[] | undefined;
 }
 
 /** A key of a policy. */
@@ -100,8 +106,8 @@ export function withoutId(request: CheckRequest & { readonly id?: unknown }): Ch
 }
 
 /** Returns only the fields of a request, from an object that may have more. */
-export function fieldsOf({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
-  return { policy, key, cost, plan, limits };
+export function fieldsOf({ policy, key, cost, plan, limits, grants }: CheckRequest): CheckRequest {
+  return { policy, key, cost, plan, limits, grants };
 }
 
 // Checks of a request and of its fields.
@@ -121,7 +127,7 @@ function notARequest(value: unknown): TidegateError {
   return requestError("request", "an object with policy and key", value);
 }
 
-const REQUEST_FIELDS = ["policy", "key", "cost", "plan", "limits"];
+const REQUEST_FIELDS = ["policy", "key", "cost", "plan", "limits", "grants"];
 
 /** Throws if a request has a misspelt field, or an option of its call. Neither would have an effect. */
 export function rejectOtherFields(request: KeyRequest): void {

@@ -79,11 +79,11 @@ const CASES: Case[] = [
     days: DAYS_TO_FEBRUARY_15,
   },
   {
-    name: "it is added with the new billing day, and the old periodEnd",
-    granted: billedOn(5),
+    name: "its periodEnd lies in the next period",
+    granted: { plan: "month" },
     periodEnd: "2027-02-15T00:00Z",
-    checked: billedOn(5),
-    days: DAYS_TO_FEBRUARY_15,
+    checked: { plan: "month" },
+    days: DAYS_TO_FEBRUARY,
   },
   {
     name: "only the checks name the billing day of its periodEnd",
@@ -120,11 +120,13 @@ for (const { name, granted, periodEnd, checked, days } of CASES) {
       limits: [PER_DAY],
       plans: { day: [PER_DAY], month: [PER_MONTH], year: [PER_YEAR] },
     });
-    limiter.addGrant({ ...request, ...granted }, { id: "a", units: 5, periodEnd });
+    const grants = [
+      limiter.prepareGrant({ ...request, ...granted }, { id: "a", units: 5, periodEnd }),
+    ];
 
     // Look more than a month beyond the end, to see that the grant does not return.
     for (let day = 0; day < days + 35; day += 1) {
-      const { limit } = await limiter.check({ ...request, ...checked, cost: 0 });
+      const { limit } = await limiter.check({ ...request, ...checked, grants, cost: 0 });
       assert.equal(limit, day < days ? 105 : 100, `day ${day}`);
       clock.advanceMs(DAY_MS);
     }
@@ -157,15 +159,12 @@ for (const { name, plans, limit, period, latestMs } of FARTHEST_ENDS) {
   test(`a periodEnd more than a ${period} away is rejected for ${name}`, async () => {
     const { limiter } = createWith({ limits: [PER_MONTH], plans });
     const grantUntil = (periodEnd: number) =>
-      limiter.addGrant(request, { id: "a", units: 5, limit, periodEnd });
+      limiter.prepareGrant(request, { id: "a", units: 5, limit, periodEnd });
 
     assert.throws(() => grantUntil(latestMs + 1), {
       field: "periodEnd",
       message: new RegExp(`at most a ${period} after the time of the grant`),
     });
-    assert.equal((await limiter.check(request)).limit, 100);
-
-    grantUntil(latestMs);
-    assert.equal((await limiter.check(request)).limit, 105);
+    assert.equal((await limiter.check({ ...request, grants: [grantUntil(latestMs)] })).limit, 105);
   });
 }

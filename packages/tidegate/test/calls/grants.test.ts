@@ -1,12 +1,14 @@
 // A grant adds units to the calendar window of one key, for one period: the one that contains its time `at`, or up to
-// its `periodEnd`. Its id makes it safe to repeat. The tests start on 30 January 2027, two days before a month ends,
-// and most have a quota of 100 a month. They see a grant in the `limit` of a decision.
+// its `periodEnd`. Requests carry it. The tests start on 30 January 2027, two days before a month ends, and most have a
+// quota of 100 a month. They see a grant in the `limit` of a decision.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import {
   calendarWindow,
   createLimiter,
+  type Grant,
+  type GrantOptions,
   type Limit,
   type Limiter,
   manualClock,
@@ -19,28 +21,41 @@ const day = { ...quota, name: "daily", per: "day" } as const;
 const year = { ...quota, name: "yearly", per: "year" } as const;
 const request = { policy: "api", key: "acme" };
 
-/** Creates a limiter whose clock stands at the start of 30 January 2027. */
+/** Creates a limiter whose clock stands at the start of 30 January 2027, and a database for the grants of one key. */
 function setUp(limits: Limit[] = [quota], plans = {}) {
   const clock = manualClock(Date.UTC(2027, 0, 30));
   const limiter: Limiter = createLimiter({ clock, policies: { api: { limits, plans } } });
-  const checkLimit = async () => (await limiter.check(request)).limit;
-  return { clock, limiter, checkLimit };
+  const rows: string[] = [];
+  const loadRequest = () => ({ ...request, grants: rows.map((row): Grant => JSON.parse(row)) });
+
+  return {
+    clock,
+    limiter,
+    loadRequest,
+    buy: (options: GrantOptions) =>
+      rows.push(JSON.stringify(limiter.prepareGrant(request, options))),
+    checkLimit: async () => (await limiter.check(loadRequest())).limit,
+  };
 }
 
+test("a grant applies only to the requests that carry it, in any limiter", async () => {
+  const { limiter, buy, loadRequest } = setUp();
+  buy({ id: "a", units: 5 });
+
+  assert.equal((await limiter.check(request)).limit, 100);
+  assert.equal((await setUp().limiter.check(loadRequest())).limit, 105);
+});
+
 test("grants add up, and an id grants once, also if it is repeated in the next period", async () => {
-  const { clock, limiter, checkLimit } = setUp();
-  for (const id of ["a", "b", "a"]) limiter.addGrant(request, { id, units: 5 });
+  const { clock, buy, checkLimit } = setUp();
+  for (const id of ["a", "b", "a"]) buy({ id, units: 5 });
   assert.equal(await checkLimit(), 110);
-  assert.throws(
-    () => limiter.addGrant(request, { id: "a", units: 6 }),
-    /this id has granted 5 units/,
-  );
 
   // On 1 February none of these counts: two belong to January, and one to March.
   clock.advanceMs(2 * DAY_MS);
-  limiter.addGrant(request, { id: "saved", units: 5, at: "2027-01-30T00:00Z" });
-  limiter.addGrant(request, { id: "a", units: 5 });
-  limiter.addGrant(request, { id: "march", units: 7, at: "2027-03-01T00:00Z" });
+  buy({ id: "late", units: 5, at: "2027-01-30T00:00Z" });
+  buy({ id: "a", units: 5 });
+  buy({ id: "march", units: 7, at: "2027-03-01T00:00Z" });
   assert.equal(await checkLimit(), 100);
 
   clock.advanceMs(28 * DAY_MS);
@@ -48,8 +63,8 @@ test("grants add up, and an id grants once, also if it is repeated in the next p
 });
 
 test("a grant lies on top of an override, and follows a limit that gets a name", async () => {
-  const { limiter, checkLimit } = setUp([calendarWindow({ limit: 10, per: "month" })]);
-  limiter.addGrant(request, { id: "a", units: 5 });
+  const { limiter, buy, checkLimit } = setUp([calendarWindow({ limit: 10, per: "month" })]);
+  buy({ id: "a", units: 5 });
 
   limiter.setPolicy("api", { limits: [quota] });
   assert.equal(await checkLimit(), 105);
@@ -58,61 +73,43 @@ test("a grant lies on top of an override, and follows a limit that gets a name",
   assert.equal(await checkLimit(), 205);
 });
 
-test("a grant can be repeated after the key has got a second window", async () => {
-  const { limiter, checkLimit } = setUp();
-  limiter.addGrant(request, { id: "a", units: 5 });
-  limiter.setOverride("api", "acme", {
-    limits: [calendarWindow({ name: "day", limit: 900, per: "day" })],
-  });
+test("the grant of one policy raises no other", async () => {
+  const { limiter, buy, loadRequest } = setUp();
+  limiter.setPolicy("exports", { limits: [quota] });
+  buy({ id: "a", units: 5 });
 
-  limiter.addGrant(request, { id: "a", units: 5 });
-  assert.equal(await checkLimit(), 105);
+  assert.equal((await limiter.check({ ...loadRequest(), policy: "exports" })).limit, 100);
 });
 
-test("a key keeps the same limits, and so its cached denial, while many others have different grants", {
-  tags: "long",
-}, () => {
-  const { limiter } = setUp();
-  // More distinct grants than a cache of 10,000 entries would hold.
-  const described = Array.from({ length: 10_010 }, (_, index) => {
-    limiter.addGrant({ policy: "api", key: `${index}` }, { id: "a", units: index + 1 });
-    return limiter.describe("api", `${index}`);
-  });
+test("equal grants give the same limits, so that a cached denial still applies", () => {
+  const { limiter, buy, loadRequest } = setUp();
+  buy({ id: "a", units: 5 });
 
-  assert.equal(limiter.describe("api", "0"), described[0]);
+  const describe = () => limiter.describe("api", "acme", loadRequest());
+  assert.equal(describe(), describe());
 });
 
 test("a grant needs a limit if any plan has several windows, whichever plan the key has", async () => {
-  const { clock, limiter } = setUp([day], { free: [day], paid: [day, quota] });
+  const { clock, limiter, buy, loadRequest } = setUp([day], { free: [day], paid: [day, quota] });
   for (const plan of [undefined, "free", "paid"]) {
-    assert.throws(() => limiter.addGrant({ ...request, plan }, { id: "a", units: 5_000 }), {
+    assert.throws(() => limiter.prepareGrant({ ...request, plan }, { id: "a", units: 5_000 }), {
       field: "limit",
       message: /daily or quota.*name the one to raise/,
     });
   }
 
-  limiter.addGrant(request, { id: "a", units: 5_000, limit: "quota" });
+  buy({ id: "a", units: 5_000, limit: "quota" });
   clock.advanceMs(DAY_MS);
-  const { limits } = await limiter.usage({ ...request, plan: "paid" });
+  const { limits } = await limiter.usage({ ...loadRequest(), plan: "paid" });
   assert.partialDeepStrictEqual(limits, [{ limit: 100 }, { limit: 5_100 }]);
 });
 
-test("an expired grant can be added again, although the plans have changed since", async () => {
-  const { limiter } = setUp([day, quota]);
-  const ofYearlyPlan = { at: "2026-02-01T00:00Z", periodEnd: "2027-01-15T00:00Z" };
-
-  limiter.addGrant(request, { id: "a", units: 5, ...ofYearlyPlan });
-  const { limits } = await limiter.usage(request);
-  assert.partialDeepStrictEqual(limits, [{ limit: 100 }, { limit: 100 }]);
-});
-
 test("after a change of the policy, a grant raises only a limit that replaces its monthly quota", () => {
-  const { limiter } = setUp([quota, day]);
-  limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
+  const { limiter, buy, loadRequest } = setUp([quota, day]);
+  buy({ id: "a", units: 5, limit: "quota" });
   const sizesAfterChangeTo = (limits: Limit[]) => {
     limiter.setPolicy("api", { limits });
-    limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
-    return limiter.describe("api", "acme").limits.map(({ limit }) => limit);
+    return limiter.describe("api", "acme", loadRequest()).limits.map(({ limit }) => limit);
   };
 
   assert.deepEqual(sizesAfterChangeTo([year, day]), [105, 100]);
@@ -122,22 +119,25 @@ test("after a change of the policy, a grant raises only a limit that replaces it
     [100],
     "it counts another unit",
   );
+  assert.deepEqual(sizesAfterChangeTo([tokenBucket({ capacity: 100, refill: "1/s" })]), [100]);
 });
 
-test("a grant starts a job that waits for the next month", async () => {
-  const { limiter } = setUp();
+test("a job with a new grant does not wait behind one that waits for the next month", async () => {
+  const { limiter, buy, loadRequest } = setUp();
   await limiter.check({ ...request, cost: 100 });
-  const job = limiter.schedule(request);
+  const waiting = limiter.schedule(loadRequest());
   // Let the job be denied and start to wait.
   await new Promise(setImmediate);
 
-  limiter.addGrant(request, { id: "a", units: 1 });
-  assert.equal((await job).allowed, true);
+  buy({ id: "a", units: 1 });
+  assert.equal((await limiter.schedule(loadRequest())).allowed, true);
+
+  await Promise.all([assert.rejects(waiting, { code: "LIMITER_CLOSED" }), limiter.close()]);
 });
 
-test("a wrong grant is rejected with its field", () => {
+test("wrong options of a grant are rejected with their field", () => {
   const burst = tokenBucket({ name: "burst", capacity: 5, refill: "1/s" });
-  const { limiter } = setUp([burst, quota, { ...quota, name: "day", per: "day" }]);
+  const { buy } = setUp([burst, quota, { ...quota, name: "day", per: "day" }]);
 
   for (const [wrong, expected] of [
     [{ limit: undefined }, /limit must be a calendar window: quota or day/],
@@ -149,10 +149,39 @@ test("a wrong grant is rejected with its field", () => {
     [{ until: "2027-01-31T00:00Z" }, /until is not an option.*one period.*periodEnd/],
     [{ at: "today" }, /at must be/],
   ] as const) {
-    assert.throws(
-      () => limiter.addGrant(request, { id: "a", units: 1, limit: "day", ...wrong }),
-      expected,
-    );
+    assert.throws(() => buy({ id: "a", units: 1, limit: "day", ...wrong }), expected);
   }
-  assert.equal(limiter.deleteGrant(request, "a"), false);
+});
+
+test("a request with anything but whole grants is rejected, and takes nothing", async () => {
+  const { limiter, checkLimit } = setUp();
+  const grant = limiter.prepareGrant(request, { id: "a", units: 5 });
+
+  for (const grants of [
+    grant,
+    null,
+    [null],
+    [JSON.stringify(grant)],
+    [{ id: "a", units: 5 }],
+    [{ ...grant, units: "5" }],
+    [{ ...grant, at: "today" }],
+    [{ ...grant, ids: [] }],
+  ]) {
+    await assert.rejects(limiter.check({ ...request, grants: grants as never }), {
+      code: "INVALID_REQUEST",
+      message: /^grants.* must be a .*prepareGrant/,
+    });
+  }
+  assert.equal(await checkLimit(), 100);
+  assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 99);
+});
+
+test("gossip rejects a grant, because the peers would not apply it", async () => {
+  const { limiter, buy, loadRequest } = setUp();
+  limiter.setPolicy("api", { limits: [quota], coordination: "gossip" });
+  assert.equal((await limiter.check(loadRequest())).allowed, true);
+
+  buy({ id: "a", units: 5 });
+
+  await assert.rejects(limiter.check(loadRequest()), { field: "grants", message: /gossip/ });
 });

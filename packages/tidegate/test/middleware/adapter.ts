@@ -95,10 +95,21 @@ export function translator<Options extends FrameworkOptions>(translation: Transl
     return translation[behaviour];
   }
 
-  return ({ policy, key, cost, plan, limits, skip, onDenied, refundWhen, ...rest }: GuardOptions) =>
+  return ({
+    policy,
+    key,
+    cost,
+    plan,
+    limits,
+    grants,
+    skip,
+    onDenied,
+    refundWhen,
+    ...rest
+  }: GuardOptions) =>
     ({
       ...rest,
-      ...(translateCallbacks({ policy, key, cost, plan, limits, skip }) as object),
+      ...(translateCallbacks({ policy, key, cost, plan, limits, grants, skip }) as object),
       onDenied: translateOnDenied(onDenied),
       refundWhen: translateRefundWhen(refundWhen),
     }) as unknown as Options;

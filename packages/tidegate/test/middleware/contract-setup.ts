@@ -11,6 +11,7 @@ import {
   createLimiter,
   type Decision,
   fixedWindow,
+  type Grant,
   type HeaderVersion,
   type Limit,
   type Limiter,
@@ -56,6 +57,7 @@ export interface GuardOptions {
   readonly cost?: Cost | ByPolicy<Cost>;
   readonly plan?: string | ByPolicy<string | undefined>;
   readonly limits?: ByPolicy<Limit[] | null>;
+  readonly grants?: ByPolicy<Grant[] | null>;
   readonly skip?: (request: SeenRequest) => boolean | Promise<boolean>;
   /** "answer": onDenied answers 418 with the limit's name; "pass": it lets the request go on; "throw": it throws. */
   readonly onDenied?: "answer" | "pass" | "throw";
@@ -96,6 +98,8 @@ export interface MiddlewareAdapter {
   readonly hidesAddress?: boolean;
   /** Whether an error leaves the middleware without a response on which it could set headers. */
   readonly losesHeadersOfErrors?: boolean;
+  /** Whether its limiter is a client of the service, which keeps its own grants. */
+  readonly rejectsGrants?: boolean;
   /** Content-Type of a denial. Default: application/problem+json. */
   readonly problemType?: string;
   serve(options: Required<ServerOptions>): Promise<Omit<RunningServer, "handled">>;

@@ -5,6 +5,7 @@ import { afterAll, describe } from "vitest";
 import { describeAddresses } from "./contract-addresses.ts";
 import { describeAnswers } from "./contract-answers.ts";
 import { describeFaults } from "./contract-faults.ts";
+import { describeGrants } from "./contract-grants.ts";
 import { describeKeys } from "./contract-keys.ts";
 import { describeLists } from "./contract-lists.ts";
 import { describeOptions } from "./contract-options.ts";
@@ -42,6 +43,7 @@ export function testMiddleware(adapter: MiddlewareAdapter): void {
     describeAddresses(serve, adapter);
     describeKeys(serve);
     describeLists(serve);
+    if (!adapter.rejectsGrants) describeGrants(serve);
     describeQueues(serve);
     describePermits(serve);
     describeRefunds(serve);

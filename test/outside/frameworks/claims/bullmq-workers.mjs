@@ -60,7 +60,7 @@ async function checkTopUp() {
   });
   await limiter.check(grace);
   const unpaid = await waitForState(mail, await addThreeJobs(mail, grace.key), "delayed");
-  limiter.addGrant(grace, { id: "top-up", units: 3 });
+  limiter.setOverride("mail", grace.key, { limits: [calendarWindow({ limit: 4, per: "month" })] });
   for (const job of unpaid) {
     assert.ok(job.delay > 0 && job.delay <= 60_000, `delayed by ${job.delay} ms`);
     await job.promote();

@@ -70,7 +70,7 @@ function whyDecisionIsUnknown(
   if (isBlockedByOperator) return undefined;
   if (code.differs) return "the nodes have different versions of this policy";
   if (code.setsOverrides) {
-    return "the code calls setOverride() or addGrant(), and may give this key other limits";
+    return "the code calls setOverride() or passes grants, and may give this key other limits";
   }
 
   // Such an override decides without any count.

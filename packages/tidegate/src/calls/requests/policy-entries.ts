@@ -51,7 +51,7 @@ export interface PolicyEntriesOptions {
 }
 
 /** The edits that an application can make. */
-export type PolicyEditor = Pick<PolicyEntries, "set" | "setOverride" | "setGrant" | "delete">;
+export type PolicyEditor = Pick<PolicyEntries, "set" | "setOverride" | "delete">;
 
 /** Called after an edit. If that concerns only one key or pattern, the argument has its "policy:key". */
 type EditListener = (keys?: readonly string[]) => void;
@@ -134,6 +134,7 @@ export class PolicyEntries {
       key,
       plan: choice.plan,
       limits: choice.limits,
+      grants: choice.grants,
     });
     if (fixed === undefined) return this.#describeLimits(limits, this.#usesSharedStore(entry));
 
@@ -234,7 +235,7 @@ export class PolicyEntries {
     if (overrides.units.size > unitsBefore) this.#install(name, entry);
   }
 
-  /** Replaces a grant; undefined deletes it. */
+  /** Replaces an operator's grant; undefined deletes it. */
   setGrant(name: GrantName, grant: Grant | undefined): void {
     this.grants.set(name, grant, this.#options.clock.now());
     this.#announceEdit([`${name.policy}:${name.key}`]);

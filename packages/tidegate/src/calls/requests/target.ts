@@ -3,17 +3,21 @@
 //   1. The request chooses a plan or brings its own limits. Otherwise, those of the policy apply.
 //   2. An override for the key may replace them. It may also block the key or make it unlimited, which fixes the
 //      decision without a store.
-//   3. Grants add extra units to the calendar windows of the result.
+//   3. Grants add extra units to the calendar windows of the result: those of the request, and those of operators.
 
 import { createBlocked, createUnlimited, type Decision } from "../../decisions/decision.ts";
 import type { Cost, KeyRequest, LimitChoice } from "../../limiter.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { countedKey } from "../../policy/counted-key.ts";
+import { hasGrants, readCarriedGrants } from "../../policy/grants/carried-grants.ts";
 import type { GrantTable } from "../../policy/grants/grant-table.ts";
+import type { GrantEntry } from "../../policy/grants/granted-window.ts";
 import { couldAllow, type LimitSet } from "../../policy/limit-set.ts";
 import type { OverrideTable } from "../../policy/overrides/override-table.ts";
 import { unmatchedWarning } from "../../policy/overrides/replaced-limits.ts";
 import type { Plans } from "../../policy/plans.ts";
+import type { CoordinationName } from "../../policy/policy-options.ts";
+import { requestError } from "../../policy/request.ts";
 import { findUnevenSplit } from "../../policy/shares/uneven-split.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
@@ -43,6 +47,7 @@ interface FixedTarget {
 /** The fields of a policy from which its targets follow. */
 interface PolicyRules {
   readonly name: string;
+  readonly coordination: CoordinationName;
   readonly limits: LimitSet;
   /** The target of a request that has no plan, override or grant. */
   readonly defaultTarget: CountedTarget;
@@ -56,6 +61,8 @@ interface Query {
   readonly key: string;
   /** The result of step 1. */
   readonly chosen: LimitSet;
+  /** The grants of the request by their ids, if it has any. */
+  readonly carried: ReadonlyMap<string, GrantEntry> | undefined;
   readonly cost: Cost;
   readonly nowUs: number;
 }
@@ -63,6 +70,9 @@ interface Query {
 type FoundOverride = NonNullable<ReturnType<OverrideTable["find"]>>;
 
 export class TargetFinder {
+  /** The policies whose requests have carried a grant. A dashboard cannot know the limits of their keys. */
+  readonly policiesWithCarriedGrants = new Set<string>();
+
   readonly #grants: GrantTable;
   readonly #clock: Clock;
   readonly #warn: (warning: Warning, topic?: string) => void;
@@ -82,17 +92,24 @@ export class TargetFinder {
     this.#warn = warn;
   }
 
-  /** @throws TidegateError INVALID_REQUEST for an unknown plan or invalid limits. */
+  /** @throws TidegateError INVALID_REQUEST for an unknown plan, or invalid limits or grants. */
   find(policy: PolicyRules, request: KeyRequest, cost: Cost = 0): Target {
     const isChosen = hasChoice(request);
+    const carried = hasGrants(request) ? this.#readCarriedGrants(policy, request) : undefined;
     const hasOverridesOrGrants =
-      policy.overrides.size > 0 || this.#grants.policies.has(policy.name);
+      carried !== undefined || policy.overrides.size > 0 || this.#grants.policies.has(policy.name);
     if (!isChosen && !hasOverridesOrGrants) return policy.defaultTarget;
 
     const chosen = isChosen ? policy.choose(request) : policy.limits;
     // Only overrides and grants depend on the time, so other requests save reading the clock.
     const nowUs = hasOverridesOrGrants ? this.#clock.now() : 0;
-    const target = this.#applyOverridesAndGrants(policy, { key: request.key, chosen, cost, nowUs });
+    const target = this.#applyOverridesAndGrants(policy, {
+      key: request.key,
+      chosen,
+      carried,
+      cost,
+      nowUs,
+    });
 
     const isSplitAmongRegions = chosen.base.partOf !== undefined;
     if (isSplitAmongRegions) this.warnOfUnevenSplit(target.limits);
@@ -101,17 +118,30 @@ export class TargetFinder {
 
   /** Whether an override applies to a key now, or a grant may. */
   isOverridden({ name, overrides }: PolicyRules, key: string): boolean {
-    const hasGrants = this.#grants.policies.size > 0 && this.#grants.of(name, key).size > 0;
-    return hasGrants || (overrides.size > 0 && overrides.mayApplyTo(key, this.#clock));
+    const hasSavedGrants = this.#grants.policies.size > 0 && this.#grants.of(name, key).size > 0;
+    return hasSavedGrants || (overrides.size > 0 && overrides.mayApplyTo(key, this.#clock));
+  }
+
+  #readCarriedGrants({ name, coordination }: PolicyRules, { grants }: KeyRequest) {
+    const carried = readCarriedGrants(name, grants!);
+    if (carried.size === 0) return undefined;
+
+    // Peers receive only counts, and look up the limits of a key by themselves, so they would miss the grants.
+    if (coordination === "gossip") {
+      const remedy = 'raise the limit with an override, or use coordination "central"';
+      throw requestError("grants", 'left out for coordination "gossip"', grants, remedy);
+    }
+    this.policiesWithCarriedGrants.add(name);
+    return carried;
   }
 
   /** Steps 2 and 3. */
   #applyOverridesAndGrants(policy: PolicyRules, query: Query): Target {
     const { overrides, plans } = policy;
-    const { key, chosen, cost, nowUs } = query;
+    const { key, chosen, carried, cost, nowUs } = query;
     const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
     const overridden = found?.effect?.limitsFor(chosen) ?? chosen;
-    const limits = this.#grants.raise(overridden, key, nowUs);
+    const limits = this.#grants.raise(overridden, key, nowUs, carried);
     if (found === undefined) return targetWithoutOverride(limits);
 
     const { options } = found;

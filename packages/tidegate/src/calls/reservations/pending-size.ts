@@ -12,7 +12,7 @@ const LIMIT_BYTES = 3_000;
 const CHARACTER_BYTES = 4;
 
 /** Counts every string of the request, because the caller controls their length, even that of an unknown unit. */
-export function estimateBytes({ policy, key, cost, plan, limits }: CheckRequest): number {
-  const characters = JSON.stringify([policy, key, cost, plan, limits]).length;
+export function estimateBytes({ policy, key, cost, plan, limits, grants }: CheckRequest): number {
+  const characters = JSON.stringify([policy, key, cost, plan, limits, grants]).length;
   return REQUEST_BYTES + CHARACTER_BYTES * characters + LIMIT_BYTES * (limits?.length ?? 0);
 }

@@ -147,10 +147,10 @@ function findFastPath<Request>(
   options: AnyOptions<Request>,
   clientIp: KeyFunction<Request>,
 ): FastPathOptions<Request> | undefined {
-  const { limiter, policy, key, cost, skip, refundWhen, plan, limits } = options;
+  const { limiter, policy, key, cost, skip, refundWhen, plan, limits, grants } = options;
   if (typeof policy !== "string") return undefined;
   if (distinguishesPolicies(key) || distinguishesPolicies(cost)) return undefined;
-  if (skip || refundWhen || plan || limits || isServiceClient(limiter)) return undefined;
+  if (skip || refundWhen || plan || limits || grants || isServiceClient(limiter)) return undefined;
   return { policy, keyOf: key ?? clientIp, cost: cost ?? 1 } as FastPathOptions<Request>;
 }
 

@@ -1,12 +1,14 @@
-// The grants of a limiter. A grant gives one key extra units for one period, such as 500 more for this month. It has no
-// count of its own: it only raises the number of a calendar window. That happens last, after the plan and the override
-// have chosen the limits, so a grant survives a change of either.
+// The grants that operators have given, through the service or a dashboard. A request may carry further ones.
+//
+// A grant gives one key extra units for one period, such as 500 more for this month. It has no count of its own: it
+// only raises the number of a calendar window. That happens last, after the plan and the override have chosen the
+// limits, so a grant survives a change of either.
 
 import { getOrCreate } from "../../platform/collections.ts";
 import { LargeMap } from "../../platform/large-map.ts";
 import { countedKey } from "../counted-key.ts";
 import type { LimitSet } from "../limit-set.ts";
-import { findRaised, type Grant, type GrantEntry, toUs } from "./granted-window.ts";
+import { findRaised, type Grant, type GrantEntry, toEntry } from "./granted-window.ts";
 import { RaisedLimits } from "./raised-limits.ts";
 
 /** Identifies a grant. */
@@ -41,7 +43,7 @@ export class GrantTable {
     if (grant === undefined) {
       grants.delete(id);
     } else {
-      grants.set(id, { ...grant, atUs: toUs(grant.at), periodEndUs: toUs(grant.periodEnd) });
+      grants.set(id, toEntry(grant));
     }
     this.policies.add(policy);
 
@@ -50,9 +52,15 @@ export class GrantTable {
     }
   }
 
-  /** Returns the limits of a key, raised by its grants; `limits` itself if none applies now. */
-  raise(limits: LimitSet, key: string, nowUs: number): LimitSet {
-    const extraUnits = sumGrants(limits, this.of(limits.base.name, key), nowUs);
+  /**
+   * Returns the limits of a key, raised by its grants; `limits` itself if none applies now.
+   * @param carried the grants of the request, by their ids. If this table has the same id, that counts instead.
+   */
+  raise(limits: LimitSet, key: string, nowUs: number, carried = NO_GRANTS): LimitSet {
+    const saved = this.of(limits.base.name, key);
+    const grants = carried.size === 0 ? saved : new Map([...carried, ...saved]);
+
+    const extraUnits = sumGrants(limits, grants, nowUs);
     if (extraUnits === undefined) return limits;
     return this.#raisedLimits.getOrCreate(limits, extraUnits, this.#byKey.size);
   }

@@ -105,6 +105,10 @@ export function idPairOf(window: CalendarLimit): IdPair {
   return [id, limitIdOf({ algorithm, limit, per: period, unit }, window)];
 }
 
-export function toUs(isoTime: string): number {
+export function toEntry(grant: Grant): GrantEntry {
+  return { ...grant, atUs: toUs(grant.at), periodEndUs: toUs(grant.periodEnd) };
+}
+
+function toUs(isoTime: string): number {
   return 1_000 * Date.parse(isoTime);
 }

@@ -15,7 +15,7 @@ export class RaisedLimits {
 
   /**
    * @param extraUnits one number for each of the limits.
-   * @param keyCount the number of keys with grants. Each needs at most one version, so any further ones are stale.
+   * @param keyCount the number of keys with grants. Each needs one version at most. Others are stale, or were carried.
    */
   getOrCreate(limits: LimitSet, extraUnits: readonly number[], keyCount: number): LimitSet {
     const versions = this.#versionsOf(limits);

@@ -3,11 +3,11 @@
 
 import type { CheckRequest, Limiter } from "tidegate";
 import {
-  buildServiceGrant,
   contextOf,
   findRaised,
   type Grant,
   resolve,
+  resolveGrant,
 } from "tidegate/internal/service";
 import type { Change } from "tidegate-control";
 import type { ServiceNode } from "../../../node/service-node.ts";
@@ -47,7 +47,7 @@ export function buildGrant(
   const configured = resolve(internals, { policy: lastRequest.policy, key: lastRequest.key });
 
   const at = sharedClock.nowMs();
-  return buildServiceGrant(internals, configured, { ...options, at }, { earlier, lastLimits });
+  return resolveGrant(internals, configured, { ...options, at }, { earlier, lastLimits });
 }
 
 /** The change that undoes a grant has that grant in `before`. */

@@ -6,12 +6,15 @@
 //   chat:user-42\n["pro","tokens"]
 
 import { countedKey } from "../../../policy/counted-key.ts";
+import { hasGrants } from "../../../policy/grants/carried-grants.ts";
 import { type CheckRequest, validateKey } from "../../../policy/request.ts";
 import { stringifyLimits } from "../../../policy/request-limits.ts";
 
 export function queueNameOf(request: CheckRequest): string {
   const { policy = "", key, plan, limits } = request;
-  const choice = limits ? stringifyLimits(limits) : String(plan);
+  const chosen = limits ? stringifyLimits(limits) : String(plan);
+  // After a top-up, a job must not wait behind an earlier one that has to wait for the next month.
+  const choice = hasGrants(request) ? JSON.stringify([chosen, request.grants]) : chosen;
   const terms = JSON.stringify([choice, ...unitsNeededBy(request)]);
   return `${policy}:${validateKey(key)}\n${terms}`;
 }

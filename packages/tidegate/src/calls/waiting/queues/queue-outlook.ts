@@ -130,5 +130,7 @@ function markLate(job: JobInQueue, late: Lateness): void {
 }
 
 function describeCostsAndLimits({ requests }: QueuedJob): string {
-  return JSON.stringify(requests.map(({ cost, plan, limits }) => [cost, plan, limits]));
+  return JSON.stringify(
+    requests.map(({ cost, plan, limits, grants }) => [cost, plan, limits, grants]),
+  );
 }

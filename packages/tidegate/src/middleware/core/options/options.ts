@@ -5,6 +5,7 @@ import type { Cost, Limiter } from "../../../limiter.ts";
 import { optionError } from "../../../options/options.ts";
 import type { FieldName } from "../../../options/problem.ts";
 import type { TrustedProxies } from "../../../options/trusted-proxies.ts";
+import type { Grant } from "../../../policy/grants/carried-grants.ts";
 import type { Warning } from "../../../runtime/warnings.ts";
 import type { HeaderVersion } from "../response/rate-limit-headers.ts";
 import type { ByPolicy } from "./per-policy.ts";
@@ -46,6 +47,8 @@ export interface CommonOptions<Request, Name extends string = string> {
     | null
     | undefined
     | ByPolicy<readonly Limit[] | null | undefined, Request, Name>;
+  /** Returns the caller's top-ups from your database, each as Limiter.prepareGrant() has made it. Default: none. */
+  readonly grants?: ByPolicy<readonly Grant[] | null | undefined, Request, Name>;
   /** If this returns true, the request is not counted and gets no headers. */
   readonly skip?: (request: Request) => boolean | Promise<boolean>;
   /** Length of the IPv6 prefix that counts as one client, 32 to 128 bits. Default 64. */

@@ -10,7 +10,7 @@
 import { isRecord } from "../../../options/options.ts";
 import { invalid } from "../../../options/problem.ts";
 
-export const PER_POLICY = ["key", "cost", "plan", "limits", "refundWhen"] as const;
+export const PER_POLICY = ["key", "cost", "plan", "limits", "grants", "refundWhen"] as const;
 
 type PerPolicyField = (typeof PER_POLICY)[number];
 

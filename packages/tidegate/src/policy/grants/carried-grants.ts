@@ -1,0 +1,100 @@
+// The grants that a request carries. A grant gives one key extra units for one period. The application saves it in its
+// own database, and passes it with each request, so all its processes agree without sharing anything but the count.
+
+import { isRecord, MAX_UNITS } from "../../options/options.ts";
+import { invalid, show } from "../../options/problem.ts";
+import { memoize } from "../../platform/memoize.ts";
+import { asRecord } from "../../platform/untyped.ts";
+import { type GrantEntry, toEntry } from "./granted-window.ts";
+
+/**
+ * Extra units for one key, as Limiter.prepareGrant() returns them. Save the whole object as JSON, and do not change it.
+ */
+export interface Grant {
+  /** Grants with the same id count once. */
+  readonly id: string;
+  /** Requests of other policies ignore the grant. */
+  readonly policy: string;
+  /** The number of extra units. */
+  readonly units: number;
+  /** The time of the purchase, in ISO 8601. */
+  readonly at: string;
+  /** The grant has expired by this time, in ISO 8601. You need not load it after that. */
+  readonly periodEnd: string;
+  /** The id of the calendar window that it raises. */
+  readonly limit: string;
+  /** For Tidegate, to find that window again if the limits change. */
+  readonly ids: readonly (readonly [string, string])[];
+  /** For Tidegate: the length and the end of that window's period. */
+  readonly period: { readonly per: string; readonly end: string };
+}
+
+const REMEDY =
+  "save the whole result of limiter.prepareGrant(), and parse it if you save it as text";
+
+/** Whether a request has any grants. A wrong value counts too, so that it is rejected later. */
+export function hasGrants({ grants }: { readonly grants?: readonly Grant[] | undefined }): boolean {
+  return grants !== undefined && !(Array.isArray(grants) && grants.length === 0);
+}
+
+/**
+ * Returns the grants for a policy by their ids.
+ * @throws TidegateError INVALID_REQUEST
+ */
+export function readCarriedGrants(
+  policy: string,
+  grants: readonly Grant[],
+): Map<string, GrantEntry> {
+  if (!Array.isArray(grants)) {
+    const problem = {
+      path: ["grants"],
+      expected: "a list of grants",
+      got: show(grants),
+      remedy: REMEDY,
+    };
+    throw invalid(problem, "INVALID_REQUEST");
+  }
+
+  const byId = new Map<string, GrantEntry>();
+  for (const [index, grant] of grants.entries()) {
+    if (!isGrant(grant)) {
+      const problem = {
+        path: ["grants", index],
+        expected: "a grant",
+        got: show(grant),
+        remedy: REMEDY,
+      };
+      throw invalid(problem, "INVALID_REQUEST");
+    }
+    // A webhook may have been delivered twice. The first grant counts, as it does in the service.
+    if (grant.policy === policy && !byId.has(grant.id)) byId.set(grant.id, entryOf(grant));
+  }
+  return byId;
+}
+
+/** An application that caches its customers passes the same objects again, and their windows need no new search. */
+const entryOf = memoize((grant: Grant) => toEntry(grant));
+
+/** The grant has been through the application's database, so its type proves nothing. */
+function isGrant(value: unknown): value is Grant {
+  if (!isRecord(value)) return false;
+
+  const { id, policy, limit, units, at, periodEnd, period, ids } = value;
+  const { per, end } = asRecord(period);
+  const hasNames = [id, policy, limit, per].every(isString);
+  const hasTimes = [at, periodEnd, end].every(
+    (time) => isString(time) && !Number.isNaN(Date.parse(time)),
+  );
+  const hasUnits =
+    typeof units === "number" && Number.isInteger(units) && units > 0 && units <= MAX_UNITS;
+  const hasIds = Array.isArray(ids) && ids.length > 0 && ids.every(isPairOfStrings);
+  return hasNames && hasTimes && hasUnits && hasIds;
+}
+
+function isPairOfStrings(value: unknown): boolean {
+  return Array.isArray(value) && value.length === 2 && value.every(isString);
+}
+
+function isString(value: unknown): value is string {
+  return typeof value === "string";
+}
