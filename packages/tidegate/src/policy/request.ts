@@ -9,7 +9,7 @@ import { MAX_UNITS, unknownKey } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
 import { isCallOption } from "./call-options.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
-import type { Grant } from "./grants/carried-grants.ts";
+import type { Grant } from "./grants/grant-options.ts";
 
 /**
  * An amount, in whole numbers up to 999,999,999,999,999. A number counts for every limit. An object, such as

@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
+import { contextOf } from "../../src/calls/call-context.ts";
 import {
   calendarWindow,
   createLimiter,
@@ -133,6 +134,36 @@ test("a job with a new grant does not wait behind one that waits for the next mo
   assert.equal((await limiter.schedule(loadRequest())).allowed, true);
 
   await Promise.all([assert.rejects(waiting, { code: "LIMITER_CLOSED" }), limiter.close()]);
+});
+
+/** Gives a grant as the service does, or an operator on the dashboard. */
+function giveAsOperator(limiter: Limiter, key: string, units: number): void {
+  const grant = limiter.prepareGrant({ policy: "api", key }, { id: "a", units });
+  contextOf(limiter).entries.setGrant({ policy: "api", key, id: "a" }, grant);
+}
+
+test("an operator's grant starts a job that waits for the next month", async () => {
+  const { limiter } = setUp();
+  await limiter.check({ ...request, cost: 100 });
+  const job = limiter.schedule(request);
+  // Let the job be denied and start to wait.
+  await new Promise(setImmediate);
+
+  giveAsOperator(limiter, request.key, 1);
+  assert.equal((await job).allowed, true);
+});
+
+test("a key keeps the same limits, and so its cached denial, while an operator gives many others grants", {
+  tags: "long",
+}, () => {
+  const { limiter } = setUp();
+  // More distinct grants than a cache of 10,000 entries would hold.
+  const described = Array.from({ length: 10_010 }, (_, index) => {
+    giveAsOperator(limiter, `${index}`, index + 1);
+    return limiter.describe("api", `${index}`);
+  });
+
+  assert.equal(limiter.describe("api", "0"), described[0]);
 });
 
 test("wrong options of a grant are rejected with their field", () => {

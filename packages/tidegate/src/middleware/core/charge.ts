@@ -6,7 +6,7 @@ import { TidegateError } from "../../errors.ts";
 import type { CheckRequest, Cost, Limiter, PolicyDescription, Requests } from "../../limiter.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
-import type { Grant } from "../../policy/grants/carried-grants.ts";
+import type { Grant } from "../../policy/grants/grant-options.ts";
 import { validateCost } from "../../policy/request.ts";
 import { reportOnce, type Warn } from "./misuse.ts";
 import type { AnyOptions } from "./options/options.ts";
@@ -24,7 +24,7 @@ export interface Charge {
 }
 
 /**
- * Evaluates the options `cost`, `plan`, `limits` and `grants` for an incoming request, and returns the charge for one policy.
+ * Evaluates `cost`, `plan`, `limits` and `grants` for an incoming request, and returns the charge for one policy.
  * @param known includes the cost if the caller has evaluated it already.
  */
 export async function chargeFromOptions<Request>(

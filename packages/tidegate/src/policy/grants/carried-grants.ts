@@ -5,29 +5,8 @@ import { isRecord, MAX_UNITS } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { asRecord } from "../../platform/untyped.ts";
+import type { Grant } from "./grant-options.ts";
 import { type GrantEntry, toEntry } from "./granted-window.ts";
-
-/**
- * Extra units for one key, as Limiter.prepareGrant() returns them. Save the whole object as JSON, and do not change it.
- */
-export interface Grant {
-  /** Grants with the same id count once. */
-  readonly id: string;
-  /** Requests of other policies ignore the grant. */
-  readonly policy: string;
-  /** The number of extra units. */
-  readonly units: number;
-  /** The time of the purchase, in ISO 8601. */
-  readonly at: string;
-  /** The grant has expired by this time, in ISO 8601. You need not load it after that. */
-  readonly periodEnd: string;
-  /** The id of the calendar window that it raises. */
-  readonly limit: string;
-  /** For Tidegate, to find that window again if the limits change. */
-  readonly ids: readonly (readonly [string, string])[];
-  /** For Tidegate: the length and the end of that window's period. */
-  readonly period: { readonly per: string; readonly end: string };
-}
 
 const REMEDY =
   "save the whole result of limiter.prepareGrant(), and parse it if you save it as text";

@@ -1,6 +1,6 @@
-// The options of Limiter.prepareGrant(), as an application writes them. calls/grants.ts checks them.
+// The public types of grants: the options of Limiter.prepareGrant(), which calls/grants.ts checks, and its result.
 
-/** Extra units for one key, on top of a calendar window. */
+/** Options of Limiter.prepareGrant(). */
 export interface GrantOptions {
   /** 1 to 128 characters, such as the number of an order. Grants with the same id count once. */
   readonly id: string;
@@ -18,4 +18,26 @@ export interface GrantOptions {
    * ends with the current one. A date beyond the longest period of any plan is rejected.
    */
   readonly periodEnd?: string | number | undefined;
+}
+
+/**
+ * Extra units for one key, as Limiter.prepareGrant() returns them. Save the whole object as JSON, and do not change it.
+ */
+export interface Grant {
+  /** Grants with the same id count once. */
+  readonly id: string;
+  /** Requests of other policies ignore the grant. */
+  readonly policy: string;
+  /** The number of extra units. */
+  readonly units: number;
+  /** The time of the purchase, in ISO 8601. */
+  readonly at: string;
+  /** The grant has expired by this time, in ISO 8601. You need not load it after that. */
+  readonly periodEnd: string;
+  /** The id of the calendar window that it raises. */
+  readonly limit: string;
+  /** For Tidegate, to find that window again if the limits change. */
+  readonly ids: readonly (readonly [string, string])[];
+  /** For Tidegate: the length and the end of that window's period. */
+  readonly period: { readonly per: string; readonly end: string };
 }

@@ -5,7 +5,7 @@ import type { Cost, Limiter } from "../../../limiter.ts";
 import { optionError } from "../../../options/options.ts";
 import type { FieldName } from "../../../options/problem.ts";
 import type { TrustedProxies } from "../../../options/trusted-proxies.ts";
-import type { Grant } from "../../../policy/grants/carried-grants.ts";
+import type { Grant } from "../../../policy/grants/grant-options.ts";
 import type { Warning } from "../../../runtime/warnings.ts";
 import type { HeaderVersion } from "../response/rate-limit-headers.ts";
 import type { ByPolicy } from "./per-policy.ts";
