@@ -16,6 +16,9 @@ policies:
   once:
     onStoreFailure: local
     limits: [{ name: once, algorithm: fixed-window, limit: 1, window: 1d, start: first-request }]
+  quota:
+    onStoreFailure: local
+    limits: [{ name: quota, algorithm: token-bucket, capacity: 1, refill: 1/28d }]
   trial: { <<: *two, onStoreFailure: deny, shadow: true }
   tokens:
     onStoreFailure: local
@@ -702,7 +705,7 @@ cases:
           type: https://iana.org/assignments/http-problem-types#quota-exceeded
           title: Request cannot be satisfied as assigned quota has been exceeded
           status: 429
-          detail: Too many requests. Try again in 12 hours.
+          detail: Quota exceeded. Try again in 12 hours.
           violated-policies: [daily]
     - { warnings: {}, expect: { count: 1 } }
     - service: start
@@ -780,6 +783,21 @@ cases:
     - check: { policy: unnamed, limits: [{ algorithm: token-bucket, capacity: 7, refill: 1/24h }] }
       expect: { source: fallback, remaining: 3 }
 
+  a used-up quota has one wait in the header and in the body, also in an outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - serve: { policy: quota }
+    - { get: {}, expect: { status: 200 } }
+    - get: { accept: text/html }
+      expect: &quota
+        status: 429
+        retry-after: "1728000"
+        x-should-retry: "false"
+        body: /<h1>Quota exceeded\. Try again in more than 20 days\.</
+    - service: cut
+    - { get: {}, expect: { status: 200 } }
+    - { get: { accept: text/html }, expect: *quota }
+
   a middleware sends the headers, and a denial with its problem:
     - open: {}
     - serve: { policy: api }
@@ -802,7 +820,7 @@ cases:
         retry-after: /^43\d{3}$/
         content-type: text/html; charset=utf-8
         cache-control: no-store
-        body: /<h1>Too many requests\. Try again in 12 hours\.</
+        body: /<h1>Quota exceeded\. Try again in 12 hours\.</
     - serve: { policy: closed, cost: 3 }
     - { get: { accept: text/html }, expect: { status: 429, body: /Retrying will not help/ } }
     - { get: {}, expect: { status: 429, retry-after: null, x-should-retry: "false" } }

@@ -3,6 +3,7 @@ package tidegate
 import (
 	"encoding/json"
 	"fmt"
+	"html"
 	"math"
 	"net/http"
 	"strings"
@@ -33,11 +34,10 @@ func denialMessage(decision Decision) string {
 	if decision.RetryAfter == Never {
 		return "This request is not allowed. Retrying will not help."
 	}
-	reason := "Too many requests"
-	if decision.Denial.Status != http.StatusTooManyRequests {
-		reason = "The service is unavailable"
+	if decision.Denial.Status == http.StatusTooManyRequests {
+		return html.EscapeString(decision.Denial.Detail)
 	}
-	return reason + ". " + retryAdvice(decision.RetryAfter)
+	return "The service is unavailable. " + retryAdvice(decision.RetryAfter)
 }
 
 var waitUnits = []struct {
@@ -52,6 +52,11 @@ var waitUnits = []struct {
 
 // retryAdvice returns a sentence for people. It rounds a long wait up to minutes, hours or days.
 func retryAdvice(wait time.Duration) string {
+	if wait > maxHeaderWait {
+		// One response must not name two waits.
+		return fmt.Sprintf("Try again in more than %.0f days.", maxHeaderWait.Hours()/24)
+	}
+
 	seconds := math.Ceil(wait.Seconds())
 	for _, unit := range waitUnits {
 		if seconds >= 2*unit.seconds {

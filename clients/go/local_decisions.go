@@ -15,6 +15,11 @@ const (
 	// defaultRetryAfter is the wait after a denial whose end the client cannot compute.
 	defaultRetryAfter = time.Second
 	problemTypes      = "https://iana.org/assignments/http-problem-types#"
+
+	// minQuotaWait is the shortest wait for which a denial speaks of a quota, and not of too many requests.
+	minQuotaWait = 2 * time.Hour
+	// maxHeaderWait is the longest wait in Retry-After. A much longer one overflows the timers of JavaScript clients.
+	maxHeaderWait = 20 * 24 * time.Hour
 )
 
 // unlimited returns a decision that allows a request without counting it.
@@ -44,10 +49,19 @@ func (d Decision) deniedFor(wait time.Duration) Decision {
 	if wait == Never {
 		d.Headers = map[string]string{"X-Should-Retry": "false"}
 		d.Denial.Detail = "This request is larger than the rate limit allows. Retrying will not help."
-	} else {
-		d.Headers = map[string]string{"Retry-After": fmt.Sprint(int64(math.Ceil(wait.Seconds())))}
-		d.Denial.Detail = "Too many requests. " + retryAdvice(wait)
+		return d
 	}
+
+	d.Headers = map[string]string{"Retry-After": fmt.Sprint(int64(math.Ceil(min(wait, maxHeaderWait).Seconds())))}
+	if wait > maxHeaderWait {
+		d.Headers["X-Should-Retry"] = "false"
+	}
+
+	reason := "Too many requests. "
+	if wait >= minQuotaWait {
+		reason = "Quota exceeded. "
+	}
+	d.Denial.Detail = reason + retryAdvice(wait)
 	return d
 }
 

@@ -91,7 +91,7 @@ class Frameworks(unittest.TestCase):
         for app in flask_app, django_app:
             status, body = start_request(app, "/page", headers={"Accept": "text/html"})
             self.assertEqual(status, 429)
-            self.assertIn(b"<h1>Too many requests. Try again in", b"".join(body))
+            self.assertIn(b"<h1>Quota exceeded. Try again in", b"".join(body))
 
     def test_a_list_of_policies_is_rejected_at_the_start(self):
         with self.assertRaisesRegex(TypeError, "a middleware for each policy"):

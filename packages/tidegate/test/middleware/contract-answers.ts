@@ -10,6 +10,7 @@
 
 import assert from "node:assert/strict";
 import { parseList } from "structured-headers";
+import { fixedWindow } from "tidegate";
 import { it } from "vitest";
 import {
   byUser,
@@ -100,6 +101,19 @@ export function describeAnswers(serve: Serve, problemType: string): void {
 
     const json = await get(server, { accept: "application/json, text/html" });
     assert.equal(json.headers.get("content-type"), problemType);
+  });
+
+  it("calls a long wait a quota, and names the same wait in the header and in the body", async () => {
+    const limits = [fixedWindow({ limit: 1, window: "28d", start: "first-request" })];
+    const { limiter } = createSetup(undefined, { quota: { limits } });
+    const server = await serve({ guards: [{ limiter, policy: "quota", key: byUser }] });
+    await get(server);
+
+    for (const accept of ["application/json", "text/html"]) {
+      const response = await get(server, { accept });
+      assert.equal(response.headers.get("retry-after"), String(20 * 86_400));
+      assert.match(await response.text(), /Quota exceeded\. Try again in more than 20 days\./);
+    }
   });
 
   it("allows again at Retry-After, and not a second earlier", async () => {

@@ -108,20 +108,19 @@ test("rateLimitHeaders() without the description of the policy names the right c
   });
 });
 
-test("denialMessage rounds the wait up", () => {
-  const millisecondsByWords = {
-    "1 second": 1,
-    "119 seconds": 119_000,
-    "3 minutes": 120_001,
-    "2 hours": 7_200_000,
-    "30 days": 2_591_000_000,
+test("denialMessage rounds the wait up, and speaks of a quota if it is long", () => {
+  const millisecondsByMessage = {
+    "Too many requests. Try again in 1 second.": 1,
+    "Too many requests. Try again in 119 seconds.": 119_000,
+    "Too many requests. Try again in 3 minutes.": 120_001,
+    "Too many requests. Try again in 119 minutes.": 7_140_000,
+    "Quota exceeded. Try again in 2 hours.": 7_200_000,
+    "Quota exceeded. Try again in 20 days.": 1_728_000_000,
+    "Quota exceeded. Try again in more than 20 days.": 1_728_000_001,
   };
 
-  for (const [wait, retryAfterMs] of Object.entries(millisecondsByWords)) {
-    assert.equal(
-      denialMessage({ ...denied, retryAfterMs }),
-      `Too many requests. Try again in ${wait}.`,
-    );
+  for (const [message, retryAfterMs] of Object.entries(millisecondsByMessage)) {
+    assert.equal(denialMessage({ ...denied, retryAfterMs }), message);
   }
 });
 

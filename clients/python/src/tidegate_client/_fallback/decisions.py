@@ -11,6 +11,12 @@ from .._results import Decision
 RETRY_SECONDS = 1.0
 """The wait after a denial whose end the client cannot compute."""
 
+MIN_QUOTA_SECONDS = 2 * 3_600
+"""The shortest wait for which a denial speaks of a quota, and not of too many requests."""
+
+MAX_HEADER_SECONDS = 20 * 86_400
+"""The longest wait in Retry-After. A much longer one overflows the timers of JavaScript clients."""
+
 PROBLEM_TYPES = "https://iana.org/assignments/http-problem-types#"
 SECONDS_BY_UNIT = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1}
 
@@ -31,8 +37,12 @@ def unlimited(policy: str, key: str, source: str) -> Decision:
 
 def deny_for(decision: Decision, seconds: float) -> Decision:
     """Turn a decision into a denial that ends after some time."""
-    problem = _quota_exceeded(decision, f"Too many requests. {retry_advice(seconds)}")
-    headers = {"Retry-After": str(max(1, math.ceil(seconds)))}
+    reason = "Quota exceeded" if seconds >= MIN_QUOTA_SECONDS else "Too many requests"
+    problem = _quota_exceeded(decision, f"{reason}. {retry_advice(seconds)}")
+
+    headers = {"Retry-After": str(max(1, math.ceil(min(seconds, MAX_HEADER_SECONDS))))}
+    if seconds > MAX_HEADER_SECONDS:
+        headers["X-Should-Retry"] = "false"
     return replace(decision, allowed=False, retry_after=seconds, headers=headers, problem=problem)
 
 
@@ -65,6 +75,10 @@ def strictest(decisions: Iterable[Decision]) -> Decision:
 
 def retry_advice(wait: float) -> str:
     """Return a sentence for people. A long wait is rounded up to minutes, hours or days."""
+    if wait > MAX_HEADER_SECONDS:
+        # One response must not name two waits.
+        return f"Try again in more than {MAX_HEADER_SECONDS // SECONDS_BY_UNIT['days']} days."
+
     seconds = math.ceil(wait)
     for unit, unit_seconds in SECONDS_BY_UNIT.items():
         if seconds >= 2 * unit_seconds:

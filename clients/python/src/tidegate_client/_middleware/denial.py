@@ -1,10 +1,12 @@
 """The HTTP response to a request that was denied."""
 
+import html
 import json
 from http import HTTPStatus
 from typing import NamedTuple
 
 from .._fallback.decisions import retry_advice
+from .._requests import Json
 from .._results import Decision
 
 PAGE = (
@@ -28,7 +30,7 @@ def build_denial(decision: Decision, accept: str) -> Denial:
 
     if "text/html" in accept and "json" not in accept:
         content_type = "text/html; charset=utf-8"
-        body = PAGE.format(message=_message(status, decision.retry_after)).encode()
+        body = PAGE.format(message=_message(decision.problem, decision.retry_after)).encode()
     else:
         content_type = "application/problem+json"
         body = json.dumps(decision.problem, separators=(",", ":")).encode()
@@ -37,8 +39,9 @@ def build_denial(decision: Decision, accept: str) -> Denial:
     return Denial(status, decision.headers | headers, body)
 
 
-def _message(status: int, retry_after: float | None) -> str:
+def _message(problem: Json, retry_after: float | None) -> str:
     if retry_after is None:
         return "This request is not allowed. Retrying will not help."
-    reason = "Too many requests" if status == HTTPStatus.TOO_MANY_REQUESTS else "The service is unavailable"
-    return f"{reason}. {retry_advice(retry_after)}"
+    if problem["status"] == HTTPStatus.TOO_MANY_REQUESTS:
+        return html.escape(problem["detail"])
+    return f"The service is unavailable. {retry_advice(retry_after)}"

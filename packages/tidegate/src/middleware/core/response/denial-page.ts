@@ -22,7 +22,7 @@ export function denialAnswer(decision: Decision, accept: string | null | undefin
 
 /**
  * Describes a denial to a person, for example beside a form: "Too many requests. Try again in 37 seconds." A long wait
- * is rounded up to minutes, hours or days.
+ * is rounded up to minutes, hours or days. From two hours on, the message begins with "Quota exceeded."
  * @example
  * const error = decision.allowed ? undefined : denialMessage(decision);
  */
@@ -30,9 +30,8 @@ export function denialMessage(decision: Decision): string {
   const advice = retryAdvice(decision.retryAfterMs);
   if (decision.retryAfterMs === null) return `This request is not allowed. ${advice}`;
 
-  const reason =
-    denialProblem(decision).status === 429 ? "Too many requests" : "The service is unavailable";
-  return `${reason}. ${advice}`;
+  const { status, detail } = denialProblem(decision);
+  return status === 429 ? detail : `The service is unavailable. ${advice}`;
 }
 
 /** Whether an Accept header is that of a browser that loads a page. A client that also names JSON gets JSON. */

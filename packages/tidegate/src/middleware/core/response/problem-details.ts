@@ -2,6 +2,7 @@
 // the address of the store.
 
 import { type Decision, isBlocked, isCounted } from "../../../decisions/decision.ts";
+import { MAX_WAIT_MS } from "../../../options/duration.ts";
 
 export const PROBLEM_MEDIA_TYPE = "application/problem+json";
 
@@ -63,10 +64,13 @@ function isDeniedForCapacity(decision: Decision): boolean {
   return decision.retryAfterMs !== null;
 }
 
+/** From this wait on, "Too many requests" would mislead: the caller has not been too fast, but has used a quota. */
+const MIN_QUOTA_WAIT_MS = 2 * 3_600_000;
+
 function describeReason(decision: Decision): string {
   if (isBlocked(decision)) return "Your requests are blocked.";
   if (decision.retryAfterMs === null) return "This request is larger than the rate limit allows.";
-  return "Too many requests.";
+  return decision.retryAfterMs >= MIN_QUOTA_WAIT_MS ? "Quota exceeded." : "Too many requests.";
 }
 
 const SECONDS_BY_UNIT = [
@@ -80,12 +84,16 @@ const SECONDS_BY_UNIT = [
 export function retryAdvice(retryAfterMs: number | null): string {
   if (retryAfterMs === null) return "Retrying will not help.";
 
-  // Use the largest unit that fits twice: "90 seconds" is more exact than "2 minutes".
-  const seconds = Math.ceil(retryAfterMs / 1_000);
+  // Retry-After names MAX_WAIT_MS at most, and one response must not name two waits.
+  if (retryAfterMs > MAX_WAIT_MS) return `Try again in more than ${formatWait(MAX_WAIT_MS)}.`;
+  return `Try again in ${formatWait(retryAfterMs)}.`;
+}
+
+/** Uses the largest unit that fits twice, because "90 seconds" is more exact than "2 minutes". */
+function formatWait(waitMs: number): string {
+  const seconds = Math.ceil(waitMs / 1_000);
   for (const [unit, unitSeconds] of SECONDS_BY_UNIT) {
-    if (seconds >= 2 * unitSeconds) {
-      return `Try again in ${Math.ceil(seconds / unitSeconds)} ${unit}.`;
-    }
+    if (seconds >= 2 * unitSeconds) return `${Math.ceil(seconds / unitSeconds)} ${unit}`;
   }
-  return "Try again in 1 second.";
+  return "1 second";
 }
