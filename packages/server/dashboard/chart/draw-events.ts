@@ -11,6 +11,8 @@ const BAND_ALPHA = "20";
 const LINE_ALPHA = "80";
 /** A shorter outage looks like a line, and would be invisible with the opacity of a band. */
 const MAX_LINE_WIDTH_PX = 2;
+/** Points at the line of an event. A bare word above the axis would look like the unit of the chart. */
+const POINTER = "▼";
 
 export function drawEvents(plot: uPlot, events: HistoryEvent[]) {
   const { ctx, bbox } = plot;
@@ -33,13 +35,14 @@ export function drawEvents(plot: uPlot, events: HistoryEvent[]) {
     ctx.fillStyle = colour + (width > MAX_LINE_WIDTH_PX ? BAND_ALPHA : LINE_ALPHA);
     ctx.fillRect(x, bbox.top, Math.max(width, devicePixelRatio), bbox.height);
 
-    const labelWidth = ctx.measureText(`${event.kind} `).width;
-    const left = Math.min(x, ctx.canvas.width - labelWidth);
+    const label = `${POINTER} ${event.kind === "node" ? "start or stop" : event.kind}`;
+    const labelWidth = ctx.measureText(`${label} `).width;
+    const left = Math.min(x - ctx.measureText(POINTER).width / 2, ctx.canvas.width - labelWidth);
     const right = left + labelWidth;
     if (labels.some((other) => left < other.right && right > other.left)) continue;
 
     ctx.fillStyle = colour;
-    ctx.fillText(event.kind, left, bbox.top - 1);
+    ctx.fillText(label, left, bbox.top - 1);
     labels.push({ left, right });
   }
 

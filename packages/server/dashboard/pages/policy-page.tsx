@@ -55,7 +55,7 @@ export function PolicyPage({ query }: { query: URLSearchParams }) {
   );
 }
 
-function DenialsByLimit({ report: { history, perStep } }: { report: TrafficReport }) {
+function DenialsByLimit({ report: { history, isLive, perStep } }: { report: TrafficReport }) {
   // The history was requested for this policy only.
   const { points = [], deniedBy = {} } = history?.policies[0] ?? {};
   const limits = Object.entries(deniedBy)
@@ -75,7 +75,8 @@ function DenialsByLimit({ report: { history, perStep } }: { report: TrafficRepor
   return (
     <Card title="Denied by limit" aside={perStep}>
       <Chart title="Denials" history={history} lines={lines} />
-      <p class="muted">{totals.join(" · ")}</p>
+      {/* A live chart covers more than the page's last minute, so its totals would contradict the figures. */}
+      {!isLive && <p class="muted">{totals.join(" · ")}</p>}
     </Card>
   );
 }
