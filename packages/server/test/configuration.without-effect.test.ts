@@ -152,13 +152,18 @@ test("envoy.files reads a file of any name, and reports a skipped one", async (c
 });
 
 test("the summary of a change through the admin API says if it does less than it seems to", async (context) => {
-  const { service } = await serveFiles(context, { "tidegate.yaml": policyWith("shadow: true") });
+  const { service, http } = await serveFiles(context, {
+    "tidegate.yaml": policyWith("shadow: true"),
+  });
   await service.ready();
   const { call, override } = adminOf(service.addresses.admin.port);
   const reset = async (key: string) => (await call("POST", "/policies/api/reset", { key })).summary;
 
   assert.match((await override({ key: "a", blocked: true })).summary, /but the policy has shadow/);
   assert.match(await reset("user:*"), /does not support patterns/);
+  assert.equal(await reset("usr:7"), "this node found no counts; check the spelling of the key");
+  assert.equal(await reset("a"), "any counts cleared");
+  await http("POST", "/v1/check", { policy: "api", key: "user:7" });
   assert.equal(await reset("user:7"), "counts cleared");
 
   const put = (more: object) =>

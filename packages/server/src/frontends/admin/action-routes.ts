@@ -31,9 +31,22 @@ export async function reset(
   return recordAndRun(call, key, { kind, limit, previous, before: state.limits, summary });
 }
 
-function summarizeReset({ limit, previous }: ResetOptions, { blocked }: Explanation): string {
+function summarizeReset(
+  { limit, previous }: ResetOptions,
+  { blocked, limits }: Explanation,
+): string {
   const isOneLimit = limit !== undefined;
-  let summary = isOneLimit ? `count of ${show(limit)} cleared` : "counts cleared";
+  const counts = isOneLimit ? `count of ${show(limit)}` : "counts";
+
+  // A mistyped key looks like an unused one. The reset runs anyway, because other nodes may have counts.
+  const isUnused = limits.length > 0 && limits.every((state) => state.remaining === state.limit);
+  if (isUnused && !blocked) {
+    const effect = previous ? ", so only a previous total may be cleared" : "";
+    return `this node found no ${counts}${effect}; check the spelling of the key`;
+  }
+
+  // The counts are unknown if the key is blocked, or if they are in the memory of an application.
+  let summary = limits.length === 0 ? `any ${counts} cleared` : `${counts} cleared`;
   if (previous) summary += ", with the previous total";
   if (blocked && isOneLimit) summary += "; the key stays blocked until you unblock it";
   return summary;

@@ -66,7 +66,7 @@ export function createForwardAuthRoute(
 
 /** Returns the endpoint of the path, if the proxy may check its policy. */
 function findPermittedEndpoint(
-  { access }: FrontendContext,
+  { access, node }: FrontendContext,
   endpointOf: EndpointLookup,
   request: IncomingMessage,
 ): ForwardAuthEndpoint {
@@ -82,10 +82,10 @@ function findPermittedEndpoint(
     const name = pathOf(request).slice(FORWARD_AUTH_PREFIX.length);
     const endpoint = endpointOf(name);
     if (endpoint === undefined) {
-      throw new ProblemError(
-        "not-found",
-        `There is no forward auth endpoint ${show(name)}. Add it to "forwardAuth" in the configuration.`,
-      );
+      const detail = `There is no forward auth endpoint ${show(name)}. Add it to "forwardAuth" in the configuration.`;
+      // A proxy may hide this answer. All names count as one problem, so that a caller cannot flood the log.
+      node.control.problems.recur("forward-auth", "unknown endpoint", detail);
+      throw new ProblemError("not-found", detail);
     }
 
     access.require(caller, CALLS.check.permission, endpoint.policy);

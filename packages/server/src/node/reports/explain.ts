@@ -2,7 +2,7 @@
 // behind it, and the key's recent denials. It only peeks, so it changes no count.
 
 import type { Decision } from "tidegate";
-import { findMisfit } from "tidegate-control";
+import { findMisfit, type OverrideDefinition, overrideSetBy, untilOf } from "tidegate-control";
 import { toIso } from "tidegate-control/base";
 import type { History } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
@@ -63,7 +63,7 @@ export async function explain(
   const explanation: Explanation = {
     ...request,
     code: showCode(policies, policy),
-    plan: decision.plan,
+    plan: override?.blocked ? findPlanUnderBlock(node, request) : decision.plan,
     ...describePast(history, override?.blocked ? [] : limits.applied),
     summary: summary.join(" "),
     ...outlook,
@@ -84,6 +84,23 @@ export async function explain(
   };
   // If the policy is from the code of an application, this node may not know the true numbers.
   return qualifyForApplication(node, explanation);
+}
+
+/**
+ * An override that blocks a key hides its plan from the limiter. Returns the plan that is assigned to the key, by a
+ * change or in the file, or else the plan that its requests name.
+ */
+function findPlanUnderBlock(
+  { control, sharedClock }: ServiceNode,
+  { policy, key, plan }: PolicyRequest,
+): string | undefined {
+  const nowMs = sharedClock.nowMs();
+  const change = control.changes.log.inForce({ kind: "plan", policy, key }, nowMs);
+  const changed = change ? overrideSetBy(change) : undefined;
+  const assigned = changed ?? (control.policies.inFile(policy, key) as OverrideDefinition | null);
+
+  const isInForce = assigned !== null && untilOf(assigned) > nowMs;
+  return isInForce ? (assigned.plan ?? plan) : plan;
 }
 
 /** Returns null if no wait helps. */

@@ -6,8 +6,9 @@
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { describe, type TestContext, test } from "vitest";
+import { hashToken } from "../../../src/access/token.ts";
 import { api, keysOf, onPlan, start } from "./many-support.ts";
-import { bucket } from "./support.ts";
+import { adminOf, bucket } from "./support.ts";
 
 const BLOCK_MS = 120_000;
 
@@ -68,6 +69,37 @@ describe("an upgrade during a block", () => {
     assert.equal(await node.limitOf("a"), 1);
     assert.equal(await node.limitOf("b"), 5);
   });
+});
+
+test("explain shows the plan of a blocked key, wherever the plan and the block come from", async (context) => {
+  const access = {
+    anonymous: { permissions: ["check", "choose", "block"] },
+    callers: { support: { tokenHash: [hashToken("support")], permissions: ["read", "admin"] } },
+  };
+  const node = await start(context, { overrides: [{ key: "in-file", plan: "pro" }] }, { access });
+  const admin = adminOf(node.service.addresses.admin.port, "support");
+
+  await admin.batch({ set: onPlan("team", ["changed"]), author: "billing" });
+  for (const key of ["requested", "paused"]) {
+    await node.http("POST", "/v1/check", { policy: "api", key, plan: "pro" });
+  }
+
+  for (const key of ["in-file", "changed", "requested", "no-plan"]) {
+    await admin.override({ key, blocked: true });
+  }
+  await node.http("POST", "/v1/block", { policy: "api", key: "paused", duration: "1h" });
+
+  const plans = {
+    "in-file": "pro",
+    changed: "team",
+    requested: "pro",
+    paused: "pro",
+    "no-plan": undefined,
+  };
+  for (const [key, expected] of Object.entries(plans)) {
+    const { blocked, plan } = await admin.explain({ policy: "api", key });
+    assert.deepEqual({ key, blocked, plan }, { key, blocked: true, plan: expected });
+  }
 });
 
 test("an override for all keys warns that it does not reach those with a plan", async (context) => {

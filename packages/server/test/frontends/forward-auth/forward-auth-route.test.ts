@@ -135,6 +135,15 @@ test("an endpoint names the mistake of a proxy", async (context) => {
   assert.match(withoutAddress.text, /400.*needs the header X-Forwarded-For/);
 });
 
+test("unknown endpoints are logged once, however many names a caller tries", async (context) => {
+  const { ask, log } = await start(context);
+
+  for (const name of ["wbe", "wbe", "other"]) await ask(name);
+
+  const logged = JSON.stringify(log.lines).match(/no forward auth endpoint \W*\w+/g);
+  assert.deepEqual(logged, ['no forward auth endpoint \\"wbe']);
+});
+
 test("an endpoint does not wait for an announced body, and closes that connection", async (context) => {
   const { service } = await start(context);
   const socket = connect(service.addresses.http);
