@@ -68,7 +68,7 @@ async function checkTopUp() {
   await waitForState(mail, unpaid, "completed");
 }
 
-/** SIGTERM arrives while one job runs and two wait. */
+/** SIGTERM arrives while one job runs and two wait in the queue, where they hold up no other customer. */
 async function checkShutdown() {
   limiter.setPolicy("reports", { timeout: "1s", limits: [concurrency({ limit: 1, ttl: "1m" })] });
   const isFree = async () => (await limiter.peek({ policy: "reports", key: "ada" })).allowed;
@@ -79,18 +79,18 @@ async function checkShutdown() {
   const { running, waiting } = Object.groupBy(jobs, ({ id }) =>
     id === runningId ? "running" : "waiting",
   );
-  await waitForState(reports, jobs, "active");
+  await waitForState(reports, waiting, "delayed");
 
   child.kill("SIGTERM");
-  for (const job of await waitForState(reports, waiting, "waiting"))
-    assert.equal(job.attemptsMade, 0);
+  // BullMQ may move a due job on to "waiting", so the test accepts both states from here on.
+  for (const { id } of waiting) assert.equal((await reports.getJob(id)).attemptsMade, 0);
   assert.equal(await isFree(), false, "the running job keeps its permit");
 
   child.send("finish");
   const [code, signal] = await once(child, "exit");
   assert.deepEqual({ code, signal }, { code: 0, signal: null });
   await waitForState(reports, running, "completed");
-  await waitForState(reports, waiting, "waiting");
+  assert.equal(await reports.getJobCountByTypes("delayed", "waiting"), waiting.length);
   assert.equal(await isFree(), true);
 }
 
