@@ -19,19 +19,21 @@ import { CROWD, createCrowd, MINUTE_MS, NODES, readTrace, UPTIME_MINUTES } from 
 
 const TRACE = "A web server's trace";
 const NEW_NODES = "The trace on new nodes";
+const WORDPRESS = "A site with bots";
 const BUSY_USERS = "A few busy users";
 
 export const everydayLimitsBenchmark: Benchmark = {
   name: "everyday-limits",
   page: "everyday-limits.md",
   async *run() {
-    const trace = readTrace(TRAFFIC_MINUTES * MINUTE_MS);
+    const trace = readTrace("nasa", TRAFFIC_MINUTES * MINUTE_MS);
+    const wordpress = readTrace("wordpress", TRAFFIC_MINUTES * MINUTE_MS);
     const crowd = createCrowd(TRAFFIC_MINUTES * MINUTE_MS);
 
     yield {
       title: TRACE,
       how:
-        `The ordinary case: ${count(trace.length)} real requests in ${TRAFFIC_MINUTES} simulated minutes. Each ` +
+        `A favourable case: ${count(trace.length)} real requests in ${TRAFFIC_MINUTES} simulated minutes. Each ` +
         `goes to a random one of ${NODES} nodes, which have already run for ${UPTIME_MINUTES} minutes.`,
       measurements: await simulatePolicies({ requests: trace }),
       bounds: boundLongPolicies(TRACE, { [UPDATES]: 0.1, [WAITING]: 1, [FALSE_DENIALS]: 0 }),
@@ -42,6 +44,13 @@ export const everydayLimitsBenchmark: Benchmark = {
         "The same requests, on nodes that have just started. Compare the long limits with the table above: new " +
         "nodes have not earned their credit yet, so more checks wait for the store.",
       measurements: await simulatePolicies({ requests: trace, uptimeMinutes: 0 }),
+    };
+    yield {
+      title: WORDPRESS,
+      how:
+        `${count(wordpress.length)} real requests to a WordPress site, on ${NODES} nodes that have run for ` +
+        `${UPTIME_MINUTES} minutes. Its bots send in bursts, which use up their credit.`,
+      measurements: await simulatePolicies({ requests: wordpress }),
     };
     yield {
       title: BUSY_USERS,
@@ -105,7 +114,8 @@ function boundLongPolicies(title: string, maxByColumn: Readonly<Record<string, n
 
 /** Returns the table for users: the share of key updates that each policy saves. */
 function formatSavings(sections: readonly Section[]): string {
-  const shown = sections.filter(({ title }) => [TRACE, NEW_NODES, BUSY_USERS].includes(title));
+  const titles = [TRACE, NEW_NODES, WORDPRESS, BUSY_USERS];
+  const shown = sections.filter(({ title }) => titles.includes(title));
   const head = ["limits", ...shown.map(({ title }) => title.toLowerCase())];
 
   const rows = Object.keys(POLICIES).map((policy) => {

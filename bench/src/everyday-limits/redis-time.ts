@@ -23,7 +23,7 @@ const WITHOUT_ANNOUNCEMENTS = "hybrid, without the announcements";
 const WITH_ANNOUNCEMENTS = "hybrid, with the announcements";
 
 export async function measureRedisTime(): Promise<Section> {
-  const requests = readTrace(TRAFFIC_MS);
+  const requests = readTrace("nasa", TRAFFIC_MS);
   const central = await Replay.start("central", requests);
   const hybrid = await Replay.start("hybrid", requests);
   const idle = await Replay.start("hybrid", []);

@@ -1,12 +1,10 @@
-// Two kinds of everyday traffic: a recorded trace, and a crowd in which a few users send most requests.
+// Two kinds of everyday traffic: recorded traces, and a crowd in which a few users send most requests.
 
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import type { ReplayedRequest } from "tidegate-simulator";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { createSchedule } from "../traffic/schedule.ts";
-
-const TRACE = new URL("../../traces/nasa.csv.gz", import.meta.url);
 
 export const NODES = 5;
 /** Under a long limit, a node earns its credit with time. So the nodes start this long before the traffic. */
@@ -16,11 +14,12 @@ export const MINUTE_MS = 60_000;
 export const CROWD = { users: 5_000, requests: 30_000 };
 
 /**
- * Returns the whole trace within `durationMs`, in order of time. The trace is cut into pieces of that length, which run
- * side by side under keys of their own. So each caller keeps its pace, although 13 hours pass in much less.
+ * Returns a whole trace within `durationMs`, in order of time. The trace is cut into pieces of that length, which run
+ * side by side under keys of their own. So each caller keeps its pace, although many hours pass in much less.
  */
-export function readTrace(durationMs: number): ReplayedRequest[] {
-  const [_header, ...lines] = gunzipSync(readFileSync(TRACE)).toString().trim().split("\n");
+export function readTrace(name: "nasa" | "wordpress", durationMs: number): ReplayedRequest[] {
+  const file = new URL(`../../traces/${name}.csv.gz`, import.meta.url);
+  const [_header, ...lines] = gunzipSync(readFileSync(file)).toString().trim().split("\n");
   const random = createSeededRandom(1);
 
   const requests = lines.map((line) => {
