@@ -64,8 +64,10 @@ func (c *Client) Usage(ctx context.Context, requests ...Request) ([]Usage, error
 	return all, nil
 }
 
-// Refund returns the cost of a request that was allowed. During an outage it fails, unless the failure mode is [Local].
-// In that mode, the client counts by itself, and corrects its own count.
+// Refund returns the cost of a request that was allowed. A leaky bucket gets nothing back.
+//
+// During an outage it fails, unless the failure mode is [Local]. In that mode, the client counts by itself, and
+// corrects its own count.
 func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) {
 	body := requestBody(request)
 	body.ID = losslessString(request.ID)

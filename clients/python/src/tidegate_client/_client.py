@@ -119,7 +119,7 @@ class Client:
         return usages
 
     def refund(self, policy: str, key: Key, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
-        """Return the units that were taken last.
+        """Return the units that were taken last. A leaky bucket gets nothing back.
 
         In an outage it raises UnavailableError, unless the failure mode is "local". In that mode, the client counts by
         itself, and corrects its own count.
