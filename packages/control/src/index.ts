@@ -88,7 +88,7 @@ export {
   TIERS,
 } from "./history/step.ts";
 export { unpack } from "./history/step-codec.ts";
-export { REPORT_FORMAT, writeReport } from "./node-report.ts";
+export { type ControlState, REPORT_FORMAT, writeReport } from "./node-report.ts";
 export { OTHER_POLICIES } from "./traffic/busiest-policies.ts";
 export { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 export { GossipCounts } from "./traffic/gossip-counts.ts";

@@ -2,11 +2,18 @@
 
 import { inSlices } from "./base/slices.ts";
 import type { Timers } from "./base/timers.ts";
-import type { Follower } from "./changes/follow-changes.ts";
+import type { LivePolicies } from "./changes/policies/live-policies.ts";
+import type { Problems } from "./changes/problems.ts";
 import type { ServiceTelemetry } from "./traffic/service-telemetry.ts";
 
 /** Raise it if an earlier version would misread a report. */
 export const REPORT_FORMAT = 1;
+
+/** The part of a Follower that a report shows. An application with several limiters combines theirs into one. */
+export interface ControlState {
+  readonly policies: Pick<LivePolicies, "revision" | "fileHash">;
+  readonly problems: Pick<Problems, "all" | "since">;
+}
 
 /** Completes the status of a node, and adds its last minute of traffic. Works in slices, so that it delays no check. */
 export async function writeReport<Status extends object>(
@@ -14,7 +21,7 @@ export async function writeReport<Status extends object>(
     control,
     telemetry,
     timers,
-  }: { control: Follower; telemetry: ServiceTelemetry; timers: Timers },
+  }: { control: ControlState; telemetry: ServiceTelemetry; timers: Timers },
   status: Status,
   isOverloaded: boolean,
 ) {

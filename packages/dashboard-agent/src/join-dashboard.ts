@@ -1,4 +1,4 @@
-// joinDashboard(): validates its arguments and the runtime, and then starts a node for the limiter.
+// joinDashboard(): validates its arguments and the runtime, and then adds the limiter to the node of its process.
 
 import type { Limiter } from "tidegate";
 import {
@@ -9,11 +9,15 @@ import {
 } from "tidegate/internal";
 import { invalid, optionError, rejectPlaceholder } from "tidegate/internal/options";
 import { ApplicationNode } from "./application-node.ts";
+import { listNodes } from "./process-nodes.ts";
 import { defaultName, historySecret, isBuilding, serverlessVariable } from "./runtime/host.ts";
 
 /** Options of `joinDashboard`. */
 export interface JoinOptions {
-  /** The application's name on the dashboard, the same in all its processes. Default: that of the working directory. */
+  /**
+   * The application's name on the dashboard, the same in all its processes. Default: the name under which this process
+   * has already joined another limiter on the same Redis, or else that of the working directory.
+   */
   readonly name?: string | undefined;
 }
 
@@ -26,6 +30,8 @@ const USE_THE_SERVICE =
  *
  * Await it before you serve requests: it resolves once those changes are in force. If Redis is down, it warns, resolves
  * within seconds, and catches up later. Further calls for a limiter only wait for the first. `limiter.close()` leaves.
+ *
+ * Call it for each limiter of a process, also for the `limiter` of each limitRequests(). They appear as one node.
  * @throws TidegateError INVALID_OPTION if the limiter has no redisStore(), or the runtime is serverless.
  * @example
  * await joinDashboard(limiter, { name: "shop" });
@@ -36,14 +42,20 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
   handle.context.requireOpen();
   const link = requireRedis(handle);
   rejectServerless();
-  const { name = defaultName() } = options;
+  const nodes = listNodes().filter((node) => node.isOn(link));
+  const { name = nodes[0]?.application ?? defaultName() } = options;
   if (typeof name !== "string" || !/^[\w.-]{1,64}$/.test(name)) {
     throw optionError("name", 'up to 64 letters, digits, ".", "_" and "-"', name);
   }
 
   if (isBuilding()) return;
   rejectPlaceholder("TIDEGATE_HISTORY_SECRET", historySecret(), "set it to the secret itself");
-  handle.node ??= new ApplicationNode(limiter, { ...handle, link }, name);
+  if (handle.node === undefined) {
+    const internals = { ...handle, link };
+    const node =
+      nodes.find(({ application }) => application === name) ?? new ApplicationNode(internals, name);
+    handle.node = node.add(limiter, internals);
+  }
   return handle.node.ready;
 }
 
@@ -51,6 +63,11 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
 function requireHandle(limiter: Limiter): DashboardHandle {
   const handle = dashboardHandleOf(limiter);
   if (handle !== undefined) return handle;
+
+  if (typeof limiter === "function" && "limiter" in limiter) {
+    const remedy = "for the result of limitRequests(), pass its property limiter";
+    throw invalid({ path: ["limiter"], expected: "a limiter", got: "a middleware", remedy });
+  }
   throw invalid({
     path: ["limiter"],
     expected:

@@ -1,7 +1,7 @@
 // What an application tells the dashboard about itself: its traffic, and whether it reaches Redis.
 
 import {
-  type Follower,
+  type ControlState,
   MINUTE_MS,
   ServiceTelemetry,
   type StoreHealth,
@@ -11,10 +11,10 @@ import { systemTimers as timers } from "tidegate-control/base";
 import type { WatchedRedis } from "./watched-redis.ts";
 
 export class NodeStatus {
-  /** Receives the events of the limiter. */
+  /** Receives the events of all limiters of the node. */
   readonly telemetry = new ServiceTelemetry({}, { overload: { shed: () => this.#recordShed() } });
   readonly #redis: WatchedRedis;
-  /** When the limiter last denied a request because of overload. */
+  /** When a limiter last denied a request because of overload. */
   #shedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(redis: WatchedRedis) {
@@ -22,7 +22,7 @@ export class NodeStatus {
   }
 
   /** Returns the report for the dashboard, as JSON. */
-  async report(identity: object, control: Follower): Promise<string> {
+  async report(identity: object, control: ControlState): Promise<string> {
     const status = { ...identity, readiness: { ...this.health(), ready: true, draining: false } };
     const isOverloaded = timers.now() - this.#shedAtMs < MINUTE_MS;
     const node = { control, telemetry: this.telemetry, timers };

@@ -1,17 +1,19 @@
-// Keeps the policies of an application published, and follows the dashboard's settings of the history.
+// Keeps the policies of a limiter published, and follows the dashboard's settings of the history.
 
 import { messageOf } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import { type Problems, PUBLISH_EVERY_MS, type Publication, publish } from "tidegate-control";
 import { systemTimers as timers, withoutOverlap } from "tidegate-control/base";
 import type { CodePolicies } from "./code-policies.ts";
-import { HistorySettings } from "./history-settings.ts";
+import type { HistorySettings } from "./history-settings.ts";
 
 interface PublisherOptions {
   readonly redis: RedisCommands;
   readonly prefix: string;
   readonly code: CodePolicies;
   readonly problems: Problems;
+  /** Receives the settings that Redis returns for each heartbeat. */
+  readonly history: HistorySettings;
   readonly facts: Pick<Publication, "application" | "hasHashTag" | "region">;
 }
 
@@ -24,7 +26,6 @@ interface Version {
 }
 
 export class Publisher {
-  readonly history = new HistorySettings();
   readonly #options: PublisherOptions;
   #version: Version | undefined;
 
@@ -34,7 +35,7 @@ export class Publisher {
 
   /** Call it every second. Calls Redis if the code has changed, or a heartbeat is due. Never rejects. */
   readonly publishIfDue = withoutOverlap(async () => {
-    const { redis, prefix, problems } = this.#options;
+    const { redis, prefix, problems, history } = this.#options;
     const nowMs = timers.now();
     try {
       const version = this.#updateVersion(nowMs);
@@ -45,8 +46,8 @@ export class Publisher {
         ageMs: nowMs - version.sinceMs,
       });
       version.heartbeatDueMs = nowMs + PUBLISH_EVERY_MS;
-      this.history.update(settings);
-      problems.set("applications", this.history.problems);
+      history.update(settings);
+      problems.set("applications", history.problems);
     } catch (error) {
       this.#reportFailure(error, nowMs);
     }

@@ -1,7 +1,7 @@
 // The entry point "tidegate/fetch": limits any function from Request to Response: a handler, or an outgoing fetch.
 
 export type { KeyFunction } from "./middleware/core/options/options.ts";
-export type { RequestLimit, ShortForm } from "./middleware/core/options/short-form.ts";
+export type { OwnLimiter, RequestLimit, ShortForm } from "./middleware/core/options/short-form.ts";
 export type { WebOutcome } from "./middleware/core/web/web-exchange.ts";
 export { clientIp, decisionOf, type RateLimitOptions } from "./middleware/core/web/web-handler.ts";
 export { limitRequests, withRateLimit } from "./middleware/fetch.ts";

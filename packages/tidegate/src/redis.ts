@@ -61,6 +61,7 @@ export function redisStore(options: RedisStoreOptions): Store {
   const link: StoreLink = {
     prefix: valid.prefix,
     hasHashTag: valid.hashTag !== undefined,
+    server: () => options.url ?? options.client ?? options.send,
     connect: () => createCommands(options),
     listen(telemetry) {
       // `store` may be replaced before the listener stops.

@@ -5,7 +5,8 @@
 // share, and compiles policies with the limiter's own code.
 
 import type { Limiter } from "../limiter.ts";
-import { sharedSymbol } from "../platform/shared-by-copies.ts";
+import { setNewest } from "../platform/collections.ts";
+import { sharedByCopies, sharedSymbol } from "../platform/shared-by-copies.ts";
 import { asRecord } from "../platform/untyped.ts";
 import type { compilePolicy } from "../policy/compile-policy.ts";
 import type { StoreLink } from "../ports/shared-store.ts";
@@ -13,6 +14,9 @@ import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 
 export const DASHBOARD_HANDLE = sharedSymbol("dashboardHandle");
+
+/** An application may call limitRequests() for each request by mistake, and never close those limiters. */
+const MAX_SHORT_FORMS = 100;
 
 export interface DashboardHandle {
   readonly context: CallContext;
@@ -46,6 +50,19 @@ interface StoreListener {
 /** Returns undefined for anything but a limiter from createLimiter() of a compatible version. */
 export function dashboardHandleOf(limiter: Limiter): DashboardHandle | undefined {
   return asRecord(limiter)[DASHBOARD_HANDLE] as DashboardHandle | undefined;
+}
+
+/**
+ * Returns the open limiters on Redis that limitRequests() has created in this process, each with the name of its policy.
+ * Their application has never called createLimiter() for them, and easily forgets to join them. The agent reports that.
+ */
+export function shortFormLimiters(): Map<DashboardHandle, string> {
+  return sharedByCopies("shortForms", () => new Map<DashboardHandle, string>());
+}
+
+export function registerShortForm(limiter: Limiter, policy: string): void {
+  const handle = dashboardHandleOf(limiter);
+  if (handle?.link !== undefined) setNewest(shortFormLimiters(), handle, policy, MAX_SHORT_FORMS);
 }
 
 /** Stores get their hooks when the limiter is created, before it can join. This lets the agent listen later. */

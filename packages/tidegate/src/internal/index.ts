@@ -83,7 +83,11 @@ export type { Command, Outcome, Part } from "../ports/store.ts";
 
 // The dashboard's agent edits the policies of an application's limiter, and uses the Redis of its store.
 
-export { type DashboardHandle, dashboardHandleOf } from "../calls/dashboard-handle.ts";
+export {
+  type DashboardHandle,
+  dashboardHandleOf,
+  shortFormLimiters,
+} from "../calls/dashboard-handle.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/requests/policy-entries.ts";
 export type { StoreLink } from "../ports/shared-store.ts";
 export { describeRedisFault } from "../stores/redis/faults.ts";

@@ -6,12 +6,17 @@ import { Guard } from "./core/guard.ts";
 import { followResult } from "./core/guard-result.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
-import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import {
+  type OwnLimiter,
+  type ShortForm,
+  toLongForm,
+  withOwnLimiter,
+} from "./core/options/short-form.ts";
 import { denialAnswer } from "./core/response/denial-page.ts";
 import { EXPRESS } from "./express-framework.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
-export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
+export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
 
 declare global {
   namespace Express {
@@ -75,12 +80,16 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
 /**
  * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
  * own. Call it once, at start. It counts in memory, unless you pass a `store` and a `name`.
+ * The result also has that `limiter` and its `policy`, for example to reset a key.
  * @throws TidegateError INVALID_OPTION with the option's name.
  * @example
  * app.use(limitRequests({ limit: 100, window: "1m" }));
  */
-export function limitRequests(options: ShortForm<RateLimitOptions>): RequestHandler {
-  return rateLimit(toLongForm(options, EXPRESS.extraOptions));
+export function limitRequests(
+  options: ShortForm<RateLimitOptions>,
+): RequestHandler & OwnLimiter<Request> {
+  const longForm = toLongForm(options, EXPRESS.extraOptions);
+  return withOwnLimiter(rateLimit(longForm), longForm);
 }
 
 /**

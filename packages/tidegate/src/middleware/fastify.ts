@@ -11,14 +11,19 @@ import { followResult } from "./core/guard-result.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/options/route-options.ts";
-import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import {
+  type OwnLimiter,
+  type ShortForm,
+  toLongForm,
+  withOwnLimiter,
+} from "./core/options/short-form.ts";
 import { denialAnswer } from "./core/response/denial-page.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 import { addAfterRouteHooks, createConfigReader, type Hook } from "./fastify-hooks.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
-export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
+export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
 
 declare module "fastify" {
   interface FastifyRequest {
@@ -112,13 +117,17 @@ export function rateLimit<Name extends string>(
 /**
  * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
  * own. It counts in memory, unless you pass a `store` and a `name`.
+ * The result also has that `limiter` and its `policy`, for example to reset a key.
  * @throws TidegateError INVALID_OPTION with the option's name.
  * @example
  * await app.register(limitRequests({ limit: 100, window: "1m" }));
  */
-export function limitRequests(options: ShortForm<PluginOptions>): FastifyPluginCallback {
+export function limitRequests(
+  options: ShortForm<PluginOptions>,
+): FastifyPluginCallback & OwnLimiter<FastifyRequest> {
   rejectInstance("limitRequests", options);
-  return rateLimit(toLongForm(options, [...FASTIFY.extraOptions, "hook"]));
+  const longForm = toLongForm(options, [...FASTIFY.extraOptions, "hook"]);
+  return withOwnLimiter(rateLimit(longForm), longForm);
 }
 
 /**

@@ -1,7 +1,12 @@
 // Limits any handler from Request to Response, on any runtime.
 
 import { requireFunction } from "./core/options/options.ts";
-import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import {
+  type OwnLimiter,
+  type ShortForm,
+  toLongForm,
+  withOwnLimiter,
+} from "./core/options/short-form.ts";
 import { WEB } from "./core/web/web-framework.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web/web-handler.ts";
 
@@ -23,6 +28,7 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
 /**
  * The short form of `withRateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
  * own. Call it once, at start. It counts in memory, so on a serverless host, pass a `store` and a `name`.
+ * The result also has that `limiter` and its `policy`, for example to reset a key.
  * @throws TidegateError INVALID_OPTION with the option's name.
  * @example
  * export default { fetch: limitRequests(() => new Response("Hello"), { limit: 100, window: "1m" }) };
@@ -30,7 +36,8 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
 export function limitRequests<Input extends Request, Rest extends unknown[]>(
   handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,
   options: ShortForm<RateLimitOptions<string, Input, Rest>>,
-): (request: Input, ...rest: Rest) => Promise<Response> {
+): ((request: Input, ...rest: Rest) => Promise<Response>) & OwnLimiter<Request> {
   requireFunction("handler", handler);
-  return withRateLimit(handler, toLongForm(options, WEB.extraOptions));
+  const longForm = toLongForm(options, WEB.extraOptions);
+  return withOwnLimiter(withRateLimit(handler, longForm), longForm);
 }

@@ -7,14 +7,19 @@ import type { Framework } from "./core/framework.ts";
 import { Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
-import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import {
+  type OwnLimiter,
+  type ShortForm,
+  toLongForm,
+  withOwnLimiter,
+} from "./core/options/short-form.ts";
 import { headersOf } from "./core/visit.ts";
 import { webKey } from "./core/web/web-client.ts";
 import { CLIENT_GONE, WebExchange, type WebOutcome } from "./core/web/web-exchange.ts";
 import { denialResponse, fingerprintOf, WEB, withHeaders } from "./core/web/web-framework.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
-export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
+export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
 export type { WebOutcome } from "./core/web/web-exchange.ts";
 
 declare module "hono" {
@@ -88,12 +93,16 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
 /**
  * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
  * own. Call it once, at start. It counts in memory, unless you pass a `store` and a `name`.
+ * The result also has that `limiter` and its `policy`, for example to reset a key.
  * @throws TidegateError INVALID_OPTION with the option's name.
  * @example
  * app.use(limitRequests({ limit: 100, window: "1m" }));
  */
-export function limitRequests(options: ShortForm<RateLimitOptions>): MiddlewareHandler {
-  return rateLimit(toLongForm(options, HONO.extraOptions));
+export function limitRequests(
+  options: ShortForm<RateLimitOptions>,
+): MiddlewareHandler & OwnLimiter<Context> {
+  const longForm = toLongForm(options, HONO.extraOptions);
+  return withOwnLimiter(rateLimit(longForm), longForm);
 }
 
 /** @param custom the result of the application's `onDenied`. */

@@ -13,12 +13,17 @@ import {
   type ProxyOptions,
 } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
-import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import {
+  type OwnLimiter,
+  type ShortForm,
+  toLongForm,
+  withOwnLimiter,
+} from "./core/options/short-form.ts";
 import { denialAnswer } from "./core/response/denial-page.ts";
 import { headersOf, visitOf } from "./core/visit.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
-export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
+export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
 
 /** Options of `rateLimit()`. */
 export interface RateLimitOptions<Name extends string = string>
@@ -77,14 +82,16 @@ export function rateLimit<Name extends string>(
 /**
  * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
  * own. Call it once, at start. It counts in memory, unless you pass a `store` and a `name`.
+ * The result also has that `limiter` and its `policy`, for example to reset a key.
  * @throws TidegateError INVALID_OPTION with the option's name.
  * @example
  * app.use(limitRequests({ limit: 100, window: "1m" }));
  */
 export function limitRequests(
   options: ShortForm<RateLimitOptions>,
-): Middleware<{ rateLimit?: Decision }> {
-  return rateLimit(toLongForm(options, KOA.extraOptions));
+): Middleware<{ rateLimit?: Decision }> & OwnLimiter<Context> {
+  const longForm = toLongForm(options, KOA.extraOptions);
+  return withOwnLimiter(rateLimit(longForm), longForm);
 }
 
 /**

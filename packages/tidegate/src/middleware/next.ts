@@ -2,12 +2,17 @@
 
 import { TidegateError } from "../errors.ts";
 import { requireFunction } from "./core/options/options.ts";
-import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import {
+  type OwnLimiter,
+  type ShortForm,
+  toLongForm,
+  withOwnLimiter,
+} from "./core/options/short-form.ts";
 import { WEB } from "./core/web/web-framework.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web/web-handler.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
-export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
+export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
 export type { WebOutcome } from "./core/web/web-exchange.ts";
 export { clientIp, decisionOf, type RateLimitOptions } from "./core/web/web-handler.ts";
 
@@ -49,6 +54,7 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
 /**
  * The short form of `withRateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
  * own. Call it once, at start. It counts in memory, so on a serverless host, pass a `store` and a `name`.
+ * The result also has that `limiter` and its `policy`, for example to reset a key.
  * @throws TidegateError INVALID_OPTION with the option's name.
  * @example
  * export const GET = limitRequests(() => new Response("Hello"), { limit: 100, window: "1m", trustProxy: 1 });
@@ -56,9 +62,10 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
 export function limitRequests<Input extends Request, Rest extends unknown[]>(
   handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,
   options: ShortForm<RateLimitOptions<string, Input, Rest>>,
-): (request: Input, ...rest: Rest) => Promise<Response> {
+): ((request: Input, ...rest: Rest) => Promise<Response>) & OwnLimiter<Request> {
   requireFunction("handler", handler);
-  return withRateLimit(handler, toLongForm(options, WEB.extraOptions));
+  const longForm = toLongForm(options, WEB.extraOptions);
+  return withOwnLimiter(withRateLimit(handler, longForm), longForm);
 }
 
 function rejectProxy(response: Response | undefined): void {

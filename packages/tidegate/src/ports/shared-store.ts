@@ -100,6 +100,8 @@ export interface StoreLink {
   readonly prefix: string;
   /** Whether the option `hashTag` is set. */
   readonly hasHashTag: boolean;
+  /** Returns the store's option `url`, `client` or `send`. A function, so that a log of the link shows no password. */
+  server(): unknown;
   /**
    * Returns a new connection for a `url`, or else the application's client. The result is a RedisCommands, a type that
    * this layer cannot import from the stores above it.

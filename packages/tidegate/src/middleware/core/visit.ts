@@ -66,6 +66,12 @@ export function lastDecision(request: object): Decision | undefined {
   return visitOf(request)?.checks.at(-1)?.decision;
 }
 
+/** Returns the key of the last check that a limiter has made for the request, if it has made one. */
+export function countedKey(request: object, limiter: Limiter): string | undefined {
+  const check = visitOf(request)?.checks.findLast((candidate) => candidate.limiter === limiter);
+  return check?.charges[0]?.request.key;
+}
+
 /** Returns the merged header fields of all middlewares that have checked the request. */
 export function headersOf(request: object): Record<string, string> {
   return { ...combineHeaders(visitOf(request)?.checks ?? []) };

@@ -2,6 +2,7 @@
 // limiter, because applications that use tidegate-client would then have it in their bundle.
 
 import { slidingWindow } from "../../../algorithms/sliding-window/definition.ts";
+import { registerShortForm } from "../../../calls/dashboard-handle.ts";
 import { createLimiter } from "../../../create-limiter.ts";
 import type { Limiter } from "../../../limiter.ts";
 import { optionError, validateName, validateOptions } from "../../../options/options.ts";
@@ -11,6 +12,7 @@ import type { OnStoreFailure, PolicyOptions } from "../../../policy/policy-optio
 import type { Store } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../misuse.ts";
+import { countedKey } from "../visit.ts";
 import { requireFunction } from "./options.ts";
 import { COMMON_OPTIONS } from "./settings.ts";
 
@@ -38,6 +40,19 @@ export interface RequestLimit {
 /** Options of `limitRequests()`: a limit in place of `limiter`, `policy` and `plan`, and all other `Options`. */
 export type ShortForm<Options> = RequestLimit & Omit<Options, "limiter" | "policy" | "plan">;
 
+/** The properties that the result of `limitRequests()` has, besides being a middleware. */
+export interface OwnLimiter<Request> {
+  /** The limiter behind this limit. Use it to reset a key, to join the dashboard, or to close it. */
+  readonly limiter: Limiter;
+  /** The name of the limiter's only policy: the option `name`, or else a name such as "100-per-1m". */
+  readonly policy: string;
+  /**
+   * Returns the key under which this limit has checked a request, even if other limits have checked it too.
+   * Undefined if it has skipped the request, or has not run yet.
+   */
+  keyOf(request: Request): string | undefined;
+}
+
 type AnyShortForm = RequestLimit & { readonly limits?: unknown; readonly onWarning?: Warn };
 
 const LIMIT_OPTIONS = ["limit", "window", "store", "name", "timeout", "onStoreFailure", "maxBytes"];
@@ -64,7 +79,7 @@ export function toLongForm<Options extends AnyShortForm>(
   const mayBeReloaded = name !== undefined && isDevServer();
   const singleton = mayBeReloaded ? `limitRequests:${name}` : undefined;
 
-  // The application cannot reach this limiter, so its warnings, as about a failed store, also go to `onWarning`.
+  // The short form has no option `telemetry`, so the limiter's warnings, as about a failed store, go to `onWarning`.
   const { onWarning } = options;
   const telemetry = onWarning && { onWarning };
   const policies = { [policy]: { limits, timeout, onStoreFailure } as PolicyOptions };
@@ -73,6 +88,17 @@ export function toLongForm<Options extends AnyShortForm>(
   );
 
   return { ...middlewareOptions, limiter, policy };
+}
+
+/** Adds the limiter and the policy from toLongForm() to the middleware that was made with them. */
+export function withOwnLimiter<Middleware extends object>(
+  middleware: Middleware,
+  { limiter, policy }: { limiter: Limiter; policy: string },
+): Middleware & OwnLimiter<object> {
+  registerShortForm(limiter, policy);
+
+  const keyOf = (request: object) => countedKey(request, limiter);
+  return Object.assign(middleware, { limiter, policy, keyOf });
 }
 
 function validateShortForm(options: AnyShortForm, extraOptions: readonly string[]): void {

@@ -19,11 +19,14 @@ import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
 import { redisStore } from "tidegate/redis";
 import { describe, it, type TestContext } from "vitest";
-import { toLongForm } from "../../../../src/middleware/core/options/short-form.ts";
 import { listen } from "../../adapter.ts";
 import { get } from "../../contract-setup.ts";
 
-type Options = forExpress.RequestLimit & { key?: () => string; cost?: number };
+type Options = forExpress.RequestLimit & {
+  key?: () => string;
+  cost?: number;
+  skip?: () => boolean;
+};
 type CreateApplication = (options: Options) => Promise<RequestListener | Server>;
 
 /** Nothing listens on this port. */
@@ -54,6 +57,61 @@ const FRAMEWORKS: Record<string, CreateApplication> = {
   fetch: async (options) => toListener(forFetch.limitRequests(hello, options)),
   "Next.js": async (options) =>
     toListener(forNext.limitRequests(hello, { ...options, trustProxy: 1 })),
+};
+
+type Limit<Request> = forExpress.OwnLimiter<Request>;
+/** Runs in the route's handler. `login` has checked the request first, and `site` after it. */
+type Handle = <Request>(login: Limit<Request>, request: Request) => Promise<void>;
+type CreateWithTwoLimits = (
+  login: Options,
+  site: Options,
+  handle: Handle,
+) => Promise<RequestListener | Server>;
+
+const WITH_TWO_LIMITS: Record<string, CreateWithTwoLimits> = {
+  async Express(first, second, handle) {
+    const login = forExpress.limitRequests(first);
+    return express().use(login, forExpress.limitRequests(second), async (req, res) => {
+      await handle(login, req);
+      res.end();
+    });
+  },
+  async Fastify(first, second, handle) {
+    const login = forFastify.limitRequests(first);
+    const app = Fastify();
+    await app.register(login).register(forFastify.limitRequests(second));
+    await app.get("/", (request) => handle(login, request).then(() => "Hello")).ready();
+    return app.server;
+  },
+  async Hono(first, second, handle) {
+    const login = forHono.limitRequests(first);
+    const app = new Hono().use(login, forHono.limitRequests(second));
+    return toListener(app.get("/", (c) => handle(login, c).then(hello)).fetch);
+  },
+  async Koa(first, second, handle) {
+    const login = forKoa.limitRequests(first);
+    return new Koa()
+      .use(login)
+      .use(forKoa.limitRequests(second))
+      .use(async (ctx) => {
+        await handle(login, ctx);
+        ctx.body = "Hello";
+      })
+      .callback();
+  },
+  async fetch(first, second, handle) {
+    const route = (request: Request): Promise<Response> => handle(login, request).then(hello);
+    const login = forFetch.limitRequests(forFetch.limitRequests(route, second), first);
+    return toListener(login);
+  },
+  async "Next.js"(first, second, handle) {
+    const route = (request: Request): Promise<Response> => handle(login, request).then(hello);
+    const login = forNext.limitRequests(forNext.limitRequests(route, second), {
+      ...first,
+      trustProxy: 1,
+    });
+    return toListener(login);
+  },
 };
 
 const WRONG_OPTIONS: [options: object, field: string, message: RegExp][] = [
@@ -145,6 +203,41 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
       }
     });
 
+    /** The second limit counts under another key, so the request's last decision does not have that of the first. */
+    async function startWithTwoLimits(t: TestContext, login: Options, handle: Handle) {
+      const site = { limit: 100, window: "1h", key: () => "everybody" };
+      const server = await listen(await WITH_TWO_LIMITS[framework]!(login, site, handle));
+      t.onTestFinished(server.close);
+      return async () => (await get(server)).status;
+    }
+
+    it("lets a handler reset the key that the limit has counted", async (t) => {
+      let isRightPassword = true;
+      const send = await startWithTwoLimits(
+        t,
+        { limit: 1, window: "1h" },
+        async (login, request) => {
+          if (isRightPassword)
+            await login.limiter.reset({ policy: login.policy, key: login.keyOf(request)! });
+        },
+      );
+      assert.deepEqual([await send(), await send()], [200, 200]);
+
+      isRightPassword = false;
+      assert.deepEqual([await send(), await send()], [200, 429]);
+    });
+
+    it("has no key for a request that it has skipped", async (t) => {
+      const keys: unknown[] = [];
+      const options = { limit: 1, window: "1h", skip: () => true };
+      const send = await startWithTwoLimits(t, options, async (login, request) => {
+        keys.push(login.keyOf(request));
+      });
+
+      assert.equal(await send(), 200);
+      assert.deepEqual(keys, [undefined]);
+    });
+
     it("rejects wrong options at start, by their name", async () => {
       for (const [options, field, message] of WRONG_OPTIONS) {
         const created = createApplication({ limit: 1, window: "1h", ...options });
@@ -178,7 +271,7 @@ it("limitRequests passes its timeout on to its policy", async () => {
     const store = redisStore({ url: UNREACHABLE_URL });
     const options = { limit: 1, window: "1h", store, name: "api", timeout, onWarning() {} };
 
-    const { limiter, policy } = toLongForm(options, []);
+    const { limiter, policy } = forExpress.limitRequests(options);
 
     assert.equal(limiter.describe(policy).timeoutMs, expectedMs);
     await limiter.close();
