@@ -3,7 +3,7 @@
 // requests. The page's own server counts in memory, and allows three.
 
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
@@ -24,6 +24,8 @@ const LIBRARIES = [
   "@types/jest@30.0.0",
   "typescript@6.0.3",
   "hono@4.13.27",
+  "express@5.3.0",
+  "supertest@7.3.2",
   "ioredis@6.2.0",
   "@nestjs/common@12.7.2",
   "@nestjs/core@12.7.0",
@@ -250,6 +252,23 @@ test("Jest runs a CommonJS test without options, and the test of a Nest applicat
   // Nest 12 consists of ES modules, and its own test script has this option.
   await run(process.execPath, "--experimental-vm-modules", ...JEST, "app");
   await run(process.execPath, bin("tsc"), "--project", "nest", "--noEmit");
+});
+
+test("Jest passes the tests of the short form in docs/testing.md", async () => {
+  const folder = join(project, "short-form");
+  mkdirSync(folder);
+  writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "commonjs", jest: {} }));
+  for (const { flags, code } of codeBlocks("docs/testing.md")) {
+    if (flags.file !== undefined) writeFileSync(join(folder, flags.file), code);
+  }
+
+  await run(
+    process.execPath,
+    bin("jest"),
+    "--config=short-form/package.json",
+    "--cacheDirectory=.jest",
+    "--testTimeout=60000",
+  );
 });
 
 test("under Jest with jsdom, the entry points load and Redis decides", async () => {
