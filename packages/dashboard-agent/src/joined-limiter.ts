@@ -122,7 +122,8 @@ export class JoinedLimiter {
       if (changes.hasSynced) return publisher.publishIfDue();
 
       if (timers.now() > deadlineMs) {
-        const problem = `blocks, plans and overrides do not apply until Redis is reachable: ${this.#node.redis.failure}`;
+        const { failure } = this.#node.redis;
+        const problem = `blocks, plans and overrides do not apply until Redis is reachable: ${failure}`;
         problems.set("sync", [problem]);
         return;
       }

@@ -27,7 +27,7 @@ export class MissingLimits {
   }
 }
 
-/** Only two URLs can be compared. A client may be connected to any server, and a warning is better than a silent gap. */
+/** Only URLs can be compared. A client may be connected to any server, and a warning is better than a silent gap. */
 function mayBeSameRedis(first: StoreLink, second: StoreLink): boolean {
   const areUrls = typeof first.server() === "string" && typeof second.server() === "string";
   return first.prefix === second.prefix && (!areUrls || first.server() === second.server());

@@ -10,15 +10,8 @@ import { createRequire } from "node:module";
 import { promisify } from "node:util";
 import { compileFunction } from "node:vm";
 import { Redis } from "ioredis";
-import {
-  createLimiter,
-  type Limiter,
-  type LimiterOptions,
-  type PolicyOptions,
-  tokenBucket,
-} from "tidegate";
-import { limitRequests } from "tidegate/fetch";
-import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { createLimiter, type Limiter, tokenBucket } from "tidegate";
+import type { RedisStoreOptions } from "tidegate/redis";
 import { unpack } from "tidegate-control";
 import { backgroundTimers, systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
@@ -28,79 +21,11 @@ import { EXTENSION_FACTOR, unhurried } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { runAtMost } from "tidegate-test-support/run-at-most";
 import { Rolldown } from "tsdown";
-import { describe, type TestContext, test, vi } from "vitest";
-import { startNode } from "../../server/test/frontends/admin/support.ts";
+import { describe, test, vi } from "vitest";
+import { allows, api, limitOf, policies, setUp, upTo, waitForLimit } from "./support.ts";
 
-const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];
-const api = { limits: upTo(5), plans: { pro: upTo(50) }, timeout: "1s" };
-const policies: Record<string, PolicyOptions> = {
-  api,
-  search: { limits: upTo(5), coordination: "local" },
-};
-/** Returns the first limit that the policy "api" has for a key, or 0 if the key is blocked. */
-const limitOf = (limiter: Limiter, key: string) =>
-  limiter.describe("api", key).limits[0]?.limit ?? 0;
-const waitForLimit = (limiter: Limiter, key: string, limit: number) =>
-  eventually(() => assert.equal(limitOf(limiter, key), limit));
-const allows = async (limiter: Limiter, key: string, policy = "api", cost = 1) =>
-  (await limiter.check({ policy, key, cost })).allowed;
 const sumAllowed = (tallies: readonly { allowed: number }[]) =>
   tallies.reduce((sum, { allowed }) => sum + allowed, 0);
-
-/** Starts a Redis and the operator's service. `create` returns a limiter, and `join` one that has joined. */
-async function setUp(t: TestContext) {
-  const redis = await startRedis();
-  t.onTestFinished(() => redis.stop());
-  const admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
-  const limiters: Limiter[] = [];
-  t.onTestFinished(async () => {
-    await Promise.all(limiters.map((limiter) => limiter.close()));
-  });
-  await eventually(async () => assert.ok(await admin.service.storeAnswers()));
-
-  const warnings: string[] = [];
-  const create = (
-    options: Partial<LimiterOptions> = {},
-    store: RedisStoreOptions = { url: redis.url },
-  ) => {
-    const telemetry = {
-      onWarning: ({ message }: { message: string }) => void warnings.push(message),
-    };
-    const limiter = createLimiter<string>({
-      policies,
-      store: redisStore(store),
-      telemetry,
-      ...options,
-    });
-    limiters.push(limiter);
-    return limiter;
-  };
-  const join = async (...args: Parameters<typeof create>) => {
-    const limiter = create(...args);
-    await joinDashboard(limiter, { name: `app-${redis.port}-${limiters.length}` });
-    return limiter;
-  };
-
-  return {
-    redis,
-    admin,
-    warnings,
-    create,
-    join,
-    /** Overrides a key as an operator does. `limiter.setOverride` is the call of the application's code. */
-    setOverride: (key: string, fields: object, policy = "api") =>
-      admin.call("PUT", `/policies/${policy}/overrides`, { key, ...fields }),
-    undo: ({ id }: { id: string }) => admin.call("POST", `/changes/${id}/undo`, {}),
-    waitForWarning: (pattern: RegExp) =>
-      eventually(() => assert.match(warnings.join("\n"), pattern)),
-    // Reads the tallies of all steps of 60 seconds from the history in Redis.
-    async recordedTallies() {
-      const names = await redis.client.keys("*:history:60-*");
-      const steps = await Promise.all((await redis.client.mget(names)).map(unpack));
-      return steps.flatMap(({ tallies }) => tallies);
-    },
-  };
-}
 
 /**
  * A limiter that closes writes its last traffic to the history, but gives up if Redis is silent for a few seconds. A
@@ -333,92 +258,6 @@ describe("traffic of an application", CONCURRENTLY_WITH_REDIS, () => {
       runScript(redis.url, { AWS_LAMBDA_FUNCTION_NAME: "f" }),
       /indicates a serverless runtime/,
     );
-  });
-});
-
-describe("several limiters of one process", CONCURRENTLY_WITH_REDIS, () => {
-  /** Adds `limit`, which creates a limit of the short form, and `nodes`, which lists the nodes of applications. */
-  async function setUpShortForm(t: TestContext) {
-    const context = await setUp(t);
-    const { redis, admin, warnings } = context;
-    function limit(name: string, store: RedisStoreOptions = { url: redis.url }) {
-      const limited = limitRequests(() => new Response(), {
-        name,
-        limit: 5,
-        window: "1d",
-        store: redisStore(store),
-        timeout: "1s",
-        onWarning: ({ message }) => void warnings.push(message),
-      });
-      t.onTestFinished(() => limited.limiter.close());
-      return limited;
-    }
-    const nodes = async () => (await admin.status()).nodes.filter(({ application }) => application);
-    return { ...context, limit, nodes };
-  }
-
-  test("are one node with the traffic of all, until the last one closes", async (t) => {
-    const { create, limit, nodes, admin, warnings } = await setUpShortForm(t);
-    const limiter = create();
-    // Two routes may share a limit by its name.
-    const others = [limit("other").limiter, limit("other").limiter];
-    await joinDashboard(limiter, { name: "together" });
-    for (const other of others) await joinDashboard(other);
-
-    await allows(limiter, "ada");
-    for (const other of others) await allows(other, "ada", "other");
-    const assertOneNode = async () => {
-      const { traffic } = await admin.status();
-      const allowed = Object.fromEntries(traffic.map(({ policy, allowed }) => [policy, allowed]));
-      assert.partialDeepStrictEqual(allowed, { api: 1, other: 2 });
-      assert.match((await nodes()).map(({ name }) => name).join(), /^together@[^#,]+$/);
-    };
-    await eventually(assertOneNode);
-    assert.doesNotMatch(warnings.join(), /another limiter/);
-
-    await limiter.close();
-    await admin.call("PUT", "/policies/other/overrides", { key: "eve", blocked: true });
-    for (const other of others) {
-      await eventually(() =>
-        assert.deepEqual(other.describe("other", "eve").limits[0]?.limit ?? 0, 0),
-      );
-    }
-    assert.equal((await nodes()).length, 1);
-
-    await Promise.all(others.map((other) => other.close()));
-    await eventually(async () => assert.deepEqual(await nodes(), []));
-  });
-
-  test("follow their own changes if their prefixes differ", async (t) => {
-    const { create, setOverride, redis } = await setUp(t);
-    await setOverride("eve", { blocked: true });
-    const limiters = [create(), create({}, { url: redis.url, prefix: "team-b" })];
-
-    for (const limiter of limiters) await joinDashboard(limiter, { name: "apart" });
-
-    assert.deepEqual(
-      limiters.map((limiter) => limitOf(limiter, "eve")),
-      [0, 5],
-    );
-  });
-
-  test("a limit of the short form on the same Redis is reported until it joins", {
-    tags: "release",
-  }, async (t) => {
-    const { join, limit, nodes, waitForWarning } = await setUpShortForm(t);
-    const problems = async () => (await nodes()).flatMap((node) => node.problems).join("\n");
-    await join();
-    const forgotten = limit("forgotten");
-    limit("elsewhere", { url: "redis://127.0.0.1:1" });
-    await limit("closed").limiter.close();
-    await assert.rejects(joinDashboard(forgotten as never), /pass its property limiter/);
-
-    await waitForWarning(/the limit `forgotten` from limitRequests\(\) has not joined/);
-    await eventually(async () => assert.match(await problems(), /`forgotten`/));
-    assert.doesNotMatch(await problems(), /elsewhere|closed/);
-
-    await joinDashboard(forgotten.limiter);
-    await eventually(async () => assert.doesNotMatch(await problems(), /`forgotten`/));
   });
 });
 

@@ -53,7 +53,7 @@ export function dashboardHandleOf(limiter: Limiter): DashboardHandle | undefined
 }
 
 /**
- * Returns the open limiters on Redis that limitRequests() has created in this process, each with the name of its policy.
+ * Returns the open limiters on Redis that limitRequests() has created in this process, each with its policy.
  * Their application has never called createLimiter() for them, and easily forgets to join them. The agent reports that.
  */
 export function shortFormLimiters(): Map<DashboardHandle, string> {
