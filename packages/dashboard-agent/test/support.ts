@@ -32,11 +32,14 @@ export const waitForLimit = (limiter: Limiter, key: string, limit: number) =>
 export const allows = async (limiter: Limiter, key: string, policy = "api", cost = 1) =>
   (await limiter.check({ policy, key, cost })).allowed;
 
+/** The operator's service. */
+interface Admin extends Awaited<ReturnType<typeof startNode>> {}
+
 /** Starts a Redis and the operator's service. `create` returns a limiter, and `join` one that has joined. */
 export async function setUp(t: TestContext) {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
-  const admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
+  const admin: Admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
   const limiters: Limiter[] = [];
   t.onTestFinished(async () => {
     await Promise.all(limiters.map((limiter) => limiter.close()));

@@ -61,14 +61,20 @@ async function checkAndCapture(page: Page, name: string) {
 /** Starts a Redis, and one limiter for each process of an application. All join the dashboard. */
 async function deploy(t: TestContext, name: string, processes = 1) {
   const redis = await startRedis();
-  const limiters = Array.from({ length: processes }, () =>
+  // Limiters with the same URL or client would join as one node, so each gets its own client.
+  const clients = Array.from({ length: processes }, () => redis.client.duplicate());
+  const limiters = clients.map((client) =>
     createLimiter({
-      store: redisStore({ url: redis.url }),
+      store: redisStore({ client }),
       policies,
       telemetry: { onWarning() {} },
     }),
   );
-  t.onTestFinished(() => Promise.all(limiters.map((limiter) => limiter.close())).then(redis.stop));
+  t.onTestFinished(async () => {
+    await Promise.all(limiters.map((limiter) => limiter.close()));
+    for (const client of clients) client.disconnect();
+    await redis.stop();
+  });
   for (const limiter of limiters) await joinDashboard(limiter, { name });
   return { ...redis, limiters };
 }
