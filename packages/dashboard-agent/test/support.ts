@@ -39,7 +39,10 @@ interface Admin extends Awaited<ReturnType<typeof startNode>> {}
 export async function setUp(t: TestContext) {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
-  const admin: Admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
+  const admin: Admin = await startNode(t, {
+    store: redis.url,
+    policies: { ...policies, other: api },
+  });
   const limiters: Limiter[] = [];
   t.onTestFinished(async () => {
     await Promise.all(limiters.map((limiter) => limiter.close()));
