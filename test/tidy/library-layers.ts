@@ -206,6 +206,8 @@ const ADAPTERS: WrittenLayer[] = [
     may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/abort.ts", "calls/call-context.ts"],
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE },
+  // It needs only the interface of a limiter, so that users of tidegate-client do not get one in their bundle.
+  { files: ["login/"], may: [...CORE, "limiter.ts"] },
   { files: ["opentelemetry/"], may: [...CORE_AND_PORTS, "runtime/"] },
 ];
 

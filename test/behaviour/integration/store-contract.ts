@@ -22,6 +22,7 @@ import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts
 import { callsContract } from "./calls-contract.ts";
 import { AGES, type OpenLimiter } from "./contract-policies.ts";
 import { grantsContract } from "./grants-contract.ts";
+import { loginContract } from "./login-contract.ts";
 import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
 import { refutedDenialsContract } from "./refuted-denials-contract.ts";
@@ -336,6 +337,7 @@ export function storeContract(
       callsContract,
       overridesContract,
       permitsContract,
+      loginContract,
       thresholdsContract,
       grantsContract,
       zeroLimitContract,

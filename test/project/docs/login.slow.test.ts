@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { stripTypeScriptTypes } from "node:module";
+import { load as loadYaml } from "js-yaml";
 import {
   type Clock,
   createLimiter,
@@ -12,6 +13,7 @@ import {
   manualClock,
   slidingLog,
 } from "tidegate";
+import { attemptLogin, type LoginAttempt, loginPolicies } from "tidegate/login";
 import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { extendTimeouts } from "tidegate-test-support/patient";
@@ -23,32 +25,34 @@ const DAY_MS = 24 * 60 * MINUTE_MS;
 
 const blocks = codeBlocks("docs/recipes/login.md");
 /** Turns a block into the body of a function, which takes the block's imports as parameters. */
-const toFunctionBody = (code: string) => stripTypeScriptTypes(code.replace(/^import .*/, ""));
-// `{ maxWait: "5s" }` becomes `{ maxWait }`, a parameter: on a busy machine, an attempt may wait longer for its turn.
-const recipe = toFunctionBody(blocks[0]!.code.replace(': "5s"', ""));
+const toFunctionBody = (code: string) => stripTypeScriptTypes(code.replace(/^import .*/gm, ""));
+const recipe = toFunctionBody(blocks[0]!.code);
 
 const rightPassword = async () => true;
 const wrongPassword = async () => false;
 
-/** Runs the recipe with `more` options for its limiter. Returns a function that logs in, and gives the status. */
+/**
+ * Runs the recipe with `more` options for its limiter, in memory unless they have a store. Returns a function that
+ * logs in, and gives the status. On a busy machine, an attempt may wait longer for its turn than the default allows.
+ */
 function startNode(t: TestContext, more: Partial<LimiterOptions>, maxWait = "50s") {
-  const load = new Function(
-    "createLimiter",
-    "slidingLog",
-    "isCounted",
-    "maxWait",
-    `${recipe}; return { limiter, logIn };`,
-  );
-  const { limiter, logIn } = load(
-    (options: LimiterOptions) => createLimiter({ ...options, ...more }),
-    slidingLog,
-    isCounted,
-    maxWait,
-  );
+  const imports = {
+    createLimiter: ({ policies }: LimiterOptions) => createLimiter({ policies, ...more }),
+    attemptLogin: (attempt: LoginAttempt) => attemptLogin({ ...attempt, maxWait }),
+    loginPolicies,
+    redisStore: () => undefined,
+  };
+  const load = new Function(...Object.keys(imports), `${recipe}; return { limiter, logIn };`);
+  const { limiter, logIn } = load(...Object.values(imports));
   t.onTestFinished(() => limiter.close());
   return (verify: () => Promise<boolean>): Promise<number> =>
-    logIn({ name: "a*", unlocks: 0 }, "203.0.113.9", verify).catch(() => 500);
+    logIn("a*", "203.0.113.9", verify).catch(() => 500);
 }
+
+test("the policies for the service are those of loginPolicies()", () => {
+  const yaml = blocks.find(({ code }) => code.startsWith("policies:"))!;
+  assert.deepEqual(loadYaml(yaml.code), { policies: loginPolicies() });
+});
 
 test("the lockouts end 15 minutes, 2 hours and a day after the first wrong password", async (t) => {
   const clock = manualClock();

@@ -164,6 +164,7 @@ describe("in plain Node", () => {
       "tidegate",
       "tidegate/express",
       "tidegate/ai",
+      "tidegate/login",
       "tidegate/opentelemetry",
       "tidegate-simulator",
       "tidegate/internal/options",

@@ -10,6 +10,7 @@ import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate
 import { limitModelFetch } from "tidegate/ai";
 import { rateLimit } from "tidegate/express";
 import { validateNumber } from "tidegate/internal/options";
+import { attemptLogin, loginPolicies } from "tidegate/login";
 import { openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
 import { startService } from "tidegate-server";
@@ -30,6 +31,8 @@ const url = await useExpress();
 console.log("tidegate/express");
 await useModelFetch(url);
 console.log("tidegate/ai");
+await useLogin();
+console.log("tidegate/login");
 await useOpenTelemetry();
 console.log("tidegate/opentelemetry");
 await useSimulator();
@@ -72,6 +75,15 @@ async function useModelFetch(url) {
   const limitedFetch = limitModelFetch({ limiter, budgets: request });
   const denied = await limitedFetch(`${url}v1/responses`, { method: "POST", body: "{}" });
   assert.equal((await denied.json()).error.type, "rate_limit_error");
+}
+
+async function useLogin() {
+  const logins = createLimiter({ policies: loginPolicies() });
+  const guess = { limiter: logins, account: "ada", ip: "203.0.113.9", verify: () => false };
+
+  const results = await Promise.all(Array.from({ length: 8 }, () => attemptLogin(guess)));
+  assert.equal(results.filter(({ outcome }) => outcome === "wrong").length, 5);
+  await logins.close();
 }
 
 async function useOpenTelemetry() {
