@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { slidingLog } from "tidegate";
 import { attemptLogin, loginPolicies } from "tidegate/login";
-import { onTestFinished, test } from "vitest";
+import { suiteScope } from "tidegate-test-support/suite-scope";
+import { test } from "vitest";
 import { loginContract } from "../../../test/behaviour/integration/login-contract.ts";
 import { connect, createNetwork, serve } from "./support.ts";
 
@@ -11,9 +12,9 @@ const ADA = { account: "ada", ip: "203.0.113.9", maxWait: 0 } as const;
 
 /** The service of each set of policies. The contract opens two clients for it. */
 const urls = new Map<object, string>();
+const scope = suiteScope();
 
 loginContract(async (policies) => {
-  const scope = { onTestFinished };
   const url = urls.get(policies) ?? (await serve(scope, { policies })).url;
   urls.set(policies, url);
   return connect(scope, { url });

@@ -4,7 +4,6 @@
 
 import assert from "node:assert/strict";
 import { stripTypeScriptTypes } from "node:module";
-import { load as loadYaml } from "js-yaml";
 import {
   type Clock,
   createLimiter,
@@ -19,6 +18,7 @@ import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";
+import { parse } from "yaml";
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
@@ -51,7 +51,7 @@ function startNode(t: TestContext, more: Partial<LimiterOptions>, maxWait = "50s
 
 test("the policies for the service are those of loginPolicies()", () => {
   const yaml = blocks.find(({ code }) => code.startsWith("policies:"))!;
-  assert.deepEqual(loadYaml(yaml.code), { policies: loginPolicies() });
+  assert.deepEqual(parse(yaml.code), { policies: loginPolicies() });
 });
 
 test("the lockouts end 15 minutes, 2 hours and a day after the first wrong password", async (t) => {
