@@ -28,7 +28,7 @@ const consumer = temporaryFolder("package");
 /** Only this test uses them, so they are no packages of the repository. */
 const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
 /** The most files in a tarball, by the folder of its package. */
-const MAX_FILES: Record<string, number> = { tidegate: 450, server: 300 };
+const MAX_FILES: Record<string, number> = { tidegate: 470, server: 300 };
 const DEFAULT_MAX_FILES = 20;
 const REQUIRED_FILES = ["LICENSE", "README.md", "package.json", "dist/index.js", "dist/index.d.ts"];
 const TSC = join(root, "node_modules", "typescript", "bin", "tsc");

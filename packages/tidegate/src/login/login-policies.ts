@@ -19,7 +19,9 @@ export interface LoginPolicyOptions<Prefix extends string = string> {
   /** With the default "deny", nobody logs in while the store is down. With the others, each process counts alone. */
   readonly onStoreFailure?: "deny" | "local" | "share" | undefined;
   /** Timeout of a store call, "1ms" to "1s". Default: as for any policy. */
-  readonly timeout?: string | number | undefined;
+  readonly timeout?: string | number;
+  /** For a limiter whose other policies use "hybrid" or "gossip". Default: the limiter's `coordination`. */
+  readonly coordination?: "central";
 }
 
 /** Result of loginPolicies(): the policies by name, such as "login-pair". */
@@ -28,7 +30,15 @@ export type LoginPolicies<Prefix extends string = "login"> = Record<
   PolicyOptions
 >;
 
-const OPTIONS = ["prefix", "pair", "address", "account", "onStoreFailure", "timeout"];
+const OPTIONS = [
+  "prefix",
+  "pair",
+  "address",
+  "account",
+  "onStoreFailure",
+  "timeout",
+  "coordination",
+];
 
 /**
  * Creates the policies that attemptLogin() needs: "login-pair", "login-address" and "login-account".
@@ -41,6 +51,7 @@ export function loginPolicies<Prefix extends string = "login">(
 ): LoginPolicies<NoInfer<Prefix>> {
   validateOptions("loginPolicies", options, OPTIONS);
   const {
+    prefix,
     pair = [
       slidingLog({ name: "short", limit: 5, window: "15m" }),
       slidingLog({ name: "medium", limit: 10, window: "2h" }),
@@ -49,12 +60,12 @@ export function loginPolicies<Prefix extends string = "login">(
     address = [slidingLog({ limit: 100, window: "1d" })],
     account = [slidingLog({ limit: 50, window: "1h" })],
     onStoreFailure = "deny",
-    timeout,
+    ...storeSettings
   } = options;
   validateWord("onStoreFailure", onStoreFailure, ["deny", "local", "share"]);
 
-  const names = namePolicies(options.prefix);
-  const settings = timeout === undefined ? { onStoreFailure } : { onStoreFailure, timeout };
+  const names = namePolicies(prefix);
+  const settings = { ...storeSettings, onStoreFailure };
   return {
     [names.pair]: { ...settings, limits: pair },
     [names.address]: { ...settings, limits: address },

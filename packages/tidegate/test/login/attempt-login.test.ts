@@ -128,6 +128,12 @@ test("loginPolicies rejects a misspelt option, and failing open", () => {
   });
 });
 
+test("loginPolicies gives its settings to all three policies", () => {
+  const settings = { onStoreFailure: "share", timeout: "1s", coordination: "central" } as const;
+  const found = Object.values(loginPolicies(settings)).map(({ limits: _, ...others }) => others);
+  assert.deepEqual(found, [settings, settings, settings]);
+});
+
 test("the compiler knows the names of the policies", () => {
   const limiter = createLimiter({
     policies: { ...loginPolicies(), ...loginPolicies({ prefix: "code" }) },
