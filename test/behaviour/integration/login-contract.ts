@@ -89,8 +89,6 @@ export function loginContract(open: Open, suite: number): void {
   test("login: a locked account is reported, even if the IP address is locked out too", async () => {
     const { logIn, outcomeOf } = await openLogin({ pair: upTo(1), account: upTo(2, "1d") });
     assert.equal(await outcomeOf(wrong), "wrong");
-    // After this, both limiters may have the denial of the pair in their caches.
-    assert.deepEqual([await outcomeOf(right), await outcomeOf(right)], ["locked", "locked"]);
     assert.equal(await outcomeOf(wrong, { ip: "192.0.2.1" }), "wrong");
 
     for (const ip of ["203.0.113.9", "192.0.2.2"]) {

@@ -109,6 +109,15 @@ test("an account that is blocked for good has no wait", async (t) => {
   assert.deepEqual(await logIn(limiter), expected);
 });
 
+test("a locked account is reported to an IP address that is blocked too", async (t) => {
+  const limiter = open(t, { policies: loginPolicies({ account: upTo(1) }) });
+  assert.equal(await outcomeOf(limiter, { ip: "192.0.2.1" }), "wrong");
+  limiter.setOverride("login-address", "203.0.113.9", { blocked: true });
+
+  const expected = { outcome: "locked", retryAfterMs: null, wholeAccount: true };
+  assert.deepEqual(await logIn(limiter), expected);
+});
+
 const local = loginPolicies({ onStoreFailure: "local" });
 const failOpen = { limits: upTo(50), onStoreFailure: "allow" } as const;
 
