@@ -22,6 +22,7 @@ export interface GrantOptions {
 
 /**
  * Extra units for one key, as Limiter.prepareGrant() returns them. Save the whole object as JSON, and do not change it.
+ * It does not name its key, so pass it only with the requests of the customer who has bought it.
  */
 export interface Grant {
   /** Grants with the same id count once. */
