@@ -83,7 +83,7 @@ export class ApplicationNode implements ProcessNode {
       history: this.#history,
     });
 
-    // Two limits of the short form may have one name on purpose, and it has no option `singleton`.
+    // The warning does not fit limitRequests(): two calls may share a name on purpose, and it takes no `singleton`.
     const isShortForm = [...shortFormLimiters().keys()].some(
       ({ context }) => context === internals.context,
     );

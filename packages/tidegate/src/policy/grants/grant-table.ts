@@ -54,7 +54,7 @@ export class GrantTable {
 
   /**
    * Returns the limits of a key, raised by its grants; `limits` itself if none applies now.
-   * @param carried the grants of the request, by their ids. If this table has the same id, that counts instead.
+   * @param carried the grants of the request, by their ids. An operator's grant with the same id replaces one.
    */
   raise(limits: LimitSet, key: string, nowUs: number, carried = NO_GRANTS): LimitSet {
     const saved = this.of(limits.base.name, key);

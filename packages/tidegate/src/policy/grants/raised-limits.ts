@@ -15,7 +15,8 @@ export class RaisedLimits {
 
   /**
    * @param extraUnits one number for each of the limits.
-   * @param keyCount the number of keys with grants. Each needs one version at most. Others are stale, or were carried.
+   * @param keyCount the number of keys with an operator's grants. Each needs one version at most. Any further versions
+   * are stale, or belong to grants that requests have carried.
    */
   getOrCreate(limits: LimitSet, extraUnits: readonly number[], keyCount: number): LimitSet {
     const versions = this.#versionsOf(limits);
