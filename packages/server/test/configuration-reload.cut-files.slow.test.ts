@@ -172,8 +172,8 @@ test("a removed forward auth endpoint stays until the file has settled", async (
 
   await applyNext(POLL_FILES_MS);
 
-  assert.equal(await askForwardAuth(), 404);
   assert.equal(await problems(), "");
+  assert.equal(await askForwardAuth(), 404);
 });
 
 test("a removed forward auth endpoint stays until SIGHUP", async (context) => {
@@ -182,8 +182,8 @@ test("a removed forward auth endpoint stays until SIGHUP", async (context) => {
   follower.reload();
   await applyNext(0);
 
-  assert.equal(await askForwardAuth(), 404);
   assert.equal(await problems(), "");
+  assert.equal(await askForwardAuth(), 404);
 });
 
 test("the blocks of a renamed policy are reported until it returns, or they are undone", async (context) => {

@@ -66,9 +66,10 @@ test("a process with another secret for the history reports that", {
   t.onTestFinished(() => {
     delete process.env.TIDEGATE_HISTORY_SECRET;
   });
-  for (const given of [secret, "the secret of somebody else"]) {
+  // Limiters of one process under the same name would be one node, so each gets another name.
+  for (const [name, given] of Object.entries({ a: secret, b: "the secret of somebody else" })) {
     process.env.TIDEGATE_HISTORY_SECRET = given;
-    await startApplication({ telemetry: { onWarning() {} } });
+    await startApplication({ telemetry: { onWarning() {} } }, name);
   }
 
   await eventually(async () => {

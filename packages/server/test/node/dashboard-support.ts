@@ -44,14 +44,14 @@ export async function startDashboard(t: TestContext, settings: Partial<Configura
   await eventually(async () => assert.ok(await node.service.storeAnswers()));
 
   /** Starts a real limiter, and waits until the dashboard knows its policy "api". */
-  async function startApplication(options: Partial<LimiterOptions> = {}) {
+  async function startApplication(options: Partial<LimiterOptions> = {}, name = "shop") {
     const limiter = createLimiter<string>({
       policies: { api },
       store: redisStore({ url }),
       ...options,
     });
     closers.push(() => limiter.close());
-    await joinDashboard(limiter, { name: `shop-${redis.port}` });
+    await joinDashboard(limiter, { name: `${name}-${redis.port}` });
     await eventually(() => node.explain(EVE));
     return limiter;
   }
