@@ -8,6 +8,7 @@ import { readInstant } from "../options/instant.ts";
 import { MAX_UNITS, optionError, positiveInteger, validateOptions } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import { hasField } from "../platform/untyped.ts";
+import { gossipError } from "../policy/grants/carried-grants.ts";
 import type { Grant as CarriedGrant, GrantOptions } from "../policy/grants/grant-options.ts";
 import { findGrantedWindow, type Grant } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
@@ -33,9 +34,11 @@ export function prepareGrant(
   options: GrantOptions,
 ): CarriedGrant {
   const resolved = resolve(context, request);
+  if (resolved.entry.coordination === "gossip") throw gossipError();
+
   const history = { earlier: undefined, lastLimits: resolved.target.limits };
   const grant = resolveGrant(context, resolved, options, history);
-  return { id: options.id, policy: resolved.entry.name, ...grant };
+  return { id: options.id, policy: resolved.entry.name, key: resolved.key, ...grant };
 }
 
 /**

@@ -11,6 +11,9 @@ import type { Limiter, Reservation } from "../limiter.ts";
 import { invalid } from "../options/problem.ts";
 import { type LoginAttempt, type LoginRequests, readAttempt } from "./login-attempt.ts";
 
+/** If the store fails while a right password is verified, the attempt can still be given back for this long. */
+const ATTEMPT_TTL = "15m";
+
 /** Result of attemptLogin(). Let the user in only if its `outcome` is "right". */
 export type LoginResult =
   | {
@@ -53,12 +56,14 @@ export async function attemptLogin(attempt: LoginAttempt): Promise<LoginResult> 
     hasTurn = true;
     return verifyReserved(attempt, requests, reservation);
   };
-  const result = await limiter.schedule(requests, work, { maxWait }).catch((error: unknown) => {
-    // A later error may come from `verify`, and must reach the caller as it is.
-    const lacksPolicy =
-      !hasTurn && error instanceof TidegateError && error.code === "UNKNOWN_POLICY";
-    throw lacksPolicy ? missingPolicies(requests, error) : error;
-  });
+  const result = await limiter
+    .schedule(requests, work, { maxWait, ttl: ATTEMPT_TTL })
+    .catch((error: unknown) => {
+      // A later error may come from `verify`, and must reach the caller as it is.
+      const lacksPolicy =
+        !hasTurn && error instanceof TidegateError && error.code === "UNKNOWN_POLICY";
+      throw lacksPolicy ? missingPolicies(requests, error) : error;
+    });
 
   return result.allowed ? result.value : describeDenial(limiter, requests, result);
 }

@@ -3,6 +3,7 @@
 import type { Limiter } from "../limiter.ts";
 import { addressKey, DEFAULT_IPV6_PREFIX } from "../options/client-ip.ts";
 import { validateOptions, validatePort } from "../options/options.ts";
+import { countedKey } from "../policy/counted-key.ts";
 import { requestError } from "../policy/request.ts";
 import { namePolicies } from "./login-policies.ts";
 
@@ -76,5 +77,6 @@ function readAccount({ account, unlocks = 0 }: LoginAttempt): string {
   if (!Number.isSafeInteger(unlocks) || unlocks < 0) {
     throw requestError("unlocks", "a whole number, 0 or more", unlocks);
   }
-  return `${unlocks}:${account.trim().toLowerCase()}`;
+  // The client chooses the name. A very long one is hashed, or it would be rejected as a key.
+  return `${unlocks}:${countedKey(account.trim().toLowerCase())}`;
 }

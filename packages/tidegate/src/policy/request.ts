@@ -25,7 +25,7 @@ export interface LimitChoice {
   readonly limits?: readonly Limit[] | undefined;
   /**
    * Extra units for the key, each from Limiter.prepareGrant(). They add up, on top of a plan and an override. Expired
-   * ones and those of other policies are ignored. A client of the service rejects them.
+   * ones and those of other policies or keys are ignored. A client of the service rejects them.
    */
   readonly grants?: readonly Grant[] | undefined;
 }

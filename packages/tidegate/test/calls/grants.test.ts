@@ -74,12 +74,23 @@ test("a grant lies on top of an override, and follows a limit that gets a name",
   assert.equal(await checkLimit(), 205);
 });
 
-test("the grant of one policy raises no other", async () => {
+test("a grant raises no other policy or key", async () => {
   const { limiter, buy, loadRequest } = setUp();
   limiter.setPolicy("exports", { limits: [quota] });
   buy({ id: "a", units: 5 });
 
   assert.equal((await limiter.check({ ...loadRequest(), policy: "exports" })).limit, 100);
+  assert.equal((await limiter.check({ ...loadRequest(), key: "other" })).limit, 100);
+});
+
+test("a webhook that is repeated in the next period adds nothing, in any order of the rows", async () => {
+  const { clock, limiter, buy, loadRequest } = setUp();
+  buy({ id: "a", units: 5 });
+  clock.advanceMs(2 * DAY_MS);
+  buy({ id: "a", units: 5 });
+
+  const grants = loadRequest().grants.reverse();
+  assert.equal((await limiter.check({ ...request, grants })).limit, 100);
 });
 
 test("equal grants give the same limits, so that a cached denial still applies", () => {
@@ -209,10 +220,11 @@ test("a request with anything but whole grants is rejected, and takes nothing", 
 
 test("gossip rejects a grant, because the peers would not apply it", async () => {
   const { limiter, buy, loadRequest } = setUp();
-  limiter.setPolicy("api", { limits: [quota], coordination: "gossip" });
-  assert.equal((await limiter.check(loadRequest())).allowed, true);
-
   buy({ id: "a", units: 5 });
+  limiter.setPolicy("api", { limits: [quota], coordination: "gossip" });
+  const rejection = { field: "grants", message: /gossip/ };
 
-  await assert.rejects(limiter.check(loadRequest()), { field: "grants", message: /gossip/ });
+  assert.equal((await limiter.check({ ...request, grants: [] })).allowed, true);
+  await assert.rejects(limiter.check(loadRequest()), rejection);
+  assert.throws(() => buy({ id: "b", units: 5 }), rejection);
 });

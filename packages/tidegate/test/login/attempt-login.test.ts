@@ -1,7 +1,13 @@
 // The misuse of attemptLogin(). test/behaviour/integration/login-contract.ts has its promises on every store.
 
 import assert from "node:assert/strict";
-import { createLimiter, type Limiter, type LimiterOptions, slidingLog } from "tidegate";
+import {
+  createLimiter,
+  type Limiter,
+  type LimiterOptions,
+  manualClock,
+  slidingLog,
+} from "tidegate";
 import { attemptLogin, type LoginAttempt, loginPolicies } from "tidegate/login";
 import { redisStore } from "tidegate/redis";
 import { type TestContext, test } from "vitest";
@@ -61,6 +67,26 @@ test("no name shares the count of another account", async (t) => {
       assert.equal(await outcomeOf(limiter, { account, unlocks }), "wrong");
     }
   }
+});
+
+test("a very long name is counted like any other", async (t) => {
+  const limiter = open(t);
+  const account = "a".repeat(70_000);
+
+  assert.equal(await outcomeOf(limiter, { account }), "wrong");
+  assert.equal(await outcomeOf(limiter, { account }), "locked");
+});
+
+test("a right password is given back even if that takes minutes", async (t) => {
+  const clock = manualClock();
+  const limiter = open(t, { clock });
+  function verify(): boolean {
+    clock.advanceMs(10 * 60_000);
+    return true;
+  }
+
+  assert.equal(await outcomeOf(limiter, { verify }), "right");
+  assert.equal(await outcomeOf(limiter), "wrong");
 });
 
 test("the default policy does not stand in for a missing one", async (t) => {

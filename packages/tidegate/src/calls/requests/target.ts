@@ -9,7 +9,7 @@ import { createBlocked, createUnlimited, type Decision } from "../../decisions/d
 import type { Cost, KeyRequest, LimitChoice } from "../../limiter.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { countedKey } from "../../policy/counted-key.ts";
-import { hasGrants, readCarriedGrants } from "../../policy/grants/carried-grants.ts";
+import { gossipError, hasGrants, readCarriedGrants } from "../../policy/grants/carried-grants.ts";
 import type { GrantTable } from "../../policy/grants/grant-table.ts";
 import type { GrantEntry } from "../../policy/grants/granted-window.ts";
 import { couldAllow, type LimitSet } from "../../policy/limit-set.ts";
@@ -17,7 +17,6 @@ import type { OverrideTable } from "../../policy/overrides/override-table.ts";
 import { unmatchedWarning } from "../../policy/overrides/replaced-limits.ts";
 import type { Plans } from "../../policy/plans.ts";
 import type { CoordinationName } from "../../policy/policy-options.ts";
-import { requestError } from "../../policy/request.ts";
 import { findUnevenSplit } from "../../policy/shares/uneven-split.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
@@ -122,15 +121,11 @@ export class TargetFinder {
     return hasSavedGrants || (overrides.size > 0 && overrides.mayApplyTo(key, this.#clock));
   }
 
-  #readCarriedGrants({ name, coordination }: PolicyRules, { grants }: KeyRequest) {
-    const carried = readCarriedGrants(name, grants!);
+  #readCarriedGrants({ name, coordination }: PolicyRules, { key, grants }: KeyRequest) {
+    const carried = readCarriedGrants({ policy: name, key: countedKey(key) }, grants!);
     if (carried.size === 0) return undefined;
+    if (coordination === "gossip") throw gossipError();
 
-    // Peers receive only counts, and look up the limits of a key by themselves, so they would miss the grants.
-    if (coordination === "gossip") {
-      const remedy = 'raise the limit with an override, or use coordination "central"';
-      throw requestError("grants", 'left out for coordination "gossip"', grants, remedy);
-    }
     this.policiesWithCarriedGrants.add(name);
     return carried;
   }

@@ -17,11 +17,11 @@ export function hasGrants({ grants }: { readonly grants?: readonly Grant[] | und
 }
 
 /**
- * Returns the grants for a policy by their ids.
+ * Returns the grants for one policy and key, by their ids.
  * @throws TidegateError INVALID_REQUEST
  */
 export function readCarriedGrants(
-  policy: string,
+  { policy, key }: Pick<Grant, "policy" | "key">,
   grants: readonly Grant[],
 ): Map<string, GrantEntry> {
   if (!Array.isArray(grants)) {
@@ -45,10 +45,21 @@ export function readCarriedGrants(
       };
       throw invalid(problem, "INVALID_REQUEST");
     }
-    // A webhook may have been delivered twice. The first grant counts, as it does in the service.
-    if (grant.policy === policy && !byId.has(grant.id)) byId.set(grant.id, entryOf(grant));
+    if (grant.policy !== policy || grant.key !== key) continue;
+
+    // A webhook may be delivered again in the next period. The earliest grant counts, as it does in the service.
+    const entry = entryOf(grant);
+    const other = byId.get(grant.id);
+    if (other === undefined || entry.atUs < other.atUs) byId.set(grant.id, entry);
   }
   return byId;
+}
+
+/** Peers receive only counts, and look up the limits of a key by themselves, so they would miss a request's grants. */
+export function gossipError(): Error {
+  const wrong = 'cannot be carried by requests under the coordination "gossip"';
+  const remedy = 'raise the limit with an override, or use coordination "central"';
+  return invalid({ path: ["grants"], wrong, remedy }, "INVALID_REQUEST");
 }
 
 /** An application that caches its customers passes the same objects again, and their windows need no new search. */
@@ -58,9 +69,9 @@ const entryOf = memoize((grant: Grant) => toEntry(grant));
 function isGrant(value: unknown): value is Grant {
   if (!isRecord(value)) return false;
 
-  const { id, policy, limit, units, at, periodEnd, period, ids } = value;
+  const { id, policy, key, limit, units, at, periodEnd, period, ids } = value;
   const { per, end } = asRecord(period);
-  const hasNames = [id, policy, limit, per].every(isString);
+  const hasNames = [id, policy, key, limit, per].every(isString);
   const hasTimes = [at, periodEnd, end].every(
     (time) => isString(time) && !Number.isNaN(Date.parse(time)),
   );

@@ -22,13 +22,14 @@ export interface GrantOptions {
 
 /**
  * Extra units for one key, as Limiter.prepareGrant() returns them. Save the whole object as JSON, and do not change it.
- * It does not name its key, so pass it only with the requests of the customer who has bought it.
  */
 export interface Grant {
-  /** Grants with the same id count once. */
+  /** Of several grants with the same id, only the earliest counts. */
   readonly id: string;
   /** Requests of other policies ignore the grant. */
   readonly policy: string;
+  /** Requests with another key ignore it too. A key of more than 200 characters is here as its hash. */
+  readonly key: string;
   /** The number of extra units. */
   readonly units: number;
   /** The time of the purchase, in ISO 8601. */
