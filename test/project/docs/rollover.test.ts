@@ -3,13 +3,13 @@
 // ten minutes of a period pass, so that the reservations of the period before can be settled.
 
 import assert from "node:assert/strict";
-import { calendarWindow, type Limiter, manualClock } from "tidegate";
+import { calendarWindow, type Grant, type Limiter, manualClock } from "tidegate";
 import { describe, type TestContext, test } from "vitest";
 import { loadRecipe } from "./load-recipe.ts";
 
 interface Recipe {
   readonly limiter: Limiter;
-  signUp(key: string): Promise<object>;
+  signUp(key: string): Promise<{ grants: Grant[] }>;
   rollOver(account: object): Promise<void>;
 }
 
@@ -56,7 +56,7 @@ for (const { calendar, starts } of CALENDARS)
       async function runJob({ period, minutes }: { period: number; minutes: number }) {
         clock.setUs(1_000 * (startMs(period) + 60_000 * minutes));
         await rollOver(account);
-        return (await limiter.peek(ada)).limit;
+        return (await limiter.peek({ ...ada, grants: account.grants })).limit;
       }
       return { limiter, runJob };
     }
