@@ -28,7 +28,7 @@ type StartSettings = AccessSettings & TlsSettings & Pick<ListenSettings, "host">
 
 /** The latest successful identification on a connection. */
 interface Identified {
-  headers: Headers;
+  readonly authorization: string;
   readonly caller: Caller;
 }
 
@@ -81,7 +81,7 @@ export class Access {
     if (!wasOpen) this.#warnIfOpen();
   }
 
-  /** Returns the caller of a request with these headers, which must not change afterwards. */
+  /** Returns the caller of a request with these headers. */
   identify(socket: Socket, headers: Headers): Caller {
     const { isOpen, anonymous } = this.#callers;
     if (isOpen && !this.#needsCertificate) {
@@ -89,27 +89,15 @@ export class Access {
       return anonymous;
     }
 
-    const known = this.#recall(socket, headers);
-    if (known !== undefined) return known;
+    const { authorization = "" } = headers;
+    const last = this.#lastIdentified.get(socket);
+    if (last !== undefined && isSameSecret(last.authorization, authorization)) return last.caller;
 
-    const token = isOpen ? undefined : readBearerToken(headers.authorization ?? "");
+    const token = isOpen ? undefined : readBearerToken(authorization);
     const caller = this.#authenticate(token, certificateNames(socket));
-    this.#lastIdentified.set(socket, { headers, caller });
+    this.#lastIdentified.set(socket, { authorization, caller });
     this.#budget.trust(socket, caller === anonymous ? RANK.anonymous : RANK.named);
     return caller;
-  }
-
-  /** Returns the last caller of a connection, if the credentials are the same. */
-  #recall(socket: Socket, headers: Headers): Caller | undefined {
-    const last = this.#lastIdentified.get(socket);
-    if (last === undefined) return undefined;
-    // gRPC calls with equal headers share one object. That saves the comparison, which takes 150 ns.
-    if (last.headers === headers) return last.caller;
-    if (!isSameSecret(last.headers.authorization ?? "", headers.authorization ?? ""))
-      return undefined;
-
-    last.headers = headers;
-    return last.caller;
   }
 
   /** Returns whether the calls of a connection are accepted without a token. */

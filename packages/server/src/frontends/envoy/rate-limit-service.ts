@@ -106,10 +106,10 @@ export class RateLimitService implements GrpcService {
    */
   respond(
     message: Buffer,
-    rpc: Pick<ServerCall, "socket" | "head" | "metadata">,
+    rpc: Pick<ServerCall, "socket" | "headers" | "timeoutMs">,
   ): NowOrLater<Buffer> {
     const { access, limiter, tracing } = this.#context;
-    const caller = access.identify(rpc.socket, rpc.head);
+    const caller = access.identify(rpc.socket, rpc.headers);
     const request = readRequest(message);
     const domain = this.#domains.get(request.domain);
     if (domain === undefined) return this.#respondToUnknownDomain(request);
@@ -125,8 +125,8 @@ export class RateLimitService implements GrpcService {
     };
     if (permitted.length === 0) return buildResponse();
 
-    const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.metadata);
-    const timedOptions = this.#timeouts.optionsFor(permitted, rpc.head.timeoutMs ?? 0);
+    const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.headers);
+    const timedOptions = this.#timeouts.optionsFor(permitted, rpc.timeoutMs);
     // askLimiter() writes each decision into its call.
     return andThen(askLimiter(permitted, timedOptions), () => {
       endSpan?.(STATUS.ok, decisionForSpan(permitted));

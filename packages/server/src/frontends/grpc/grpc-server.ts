@@ -33,9 +33,9 @@ export function startGrpcServer(
     {
       ...context,
       methods,
-      authenticate({ socket, head }) {
+      authenticate({ socket, headers }) {
         try {
-          access.identify(socket, head);
+          access.identify(socket, headers);
           return undefined;
         } catch (error) {
           return statusOf(error, unexpected);

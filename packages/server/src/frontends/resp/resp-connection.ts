@@ -55,7 +55,11 @@ export class RespConnection implements RespClient, TcpProtocol, ConnectionHandle
     // Pools keep idle connections for ever, so only TCP can detect a dead client.
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
     socket.on("error", () => socket.destroy());
-    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
+    socket.on("data", (chunk: Buffer) => {
+      connection.beforeRead(chunk);
+      this.#receive(chunk);
+      connection.afterRead(chunk.length);
+    });
   }
 
   get heldBytes(): number {

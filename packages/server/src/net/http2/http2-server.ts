@@ -2,9 +2,10 @@
 
 import type { PortSettings } from "../listen-error.ts";
 import { startTcpServer, type TcpServer, type TcpServerOptions } from "../tcp-server.ts";
-import { type ConnectionDependencies, Http2Connection } from "./connection.ts";
+import type { CallDependencies } from "./call.ts";
+import { Http2Connection } from "./connection.ts";
 
-export type Http2ServerOptions = Omit<TcpServerOptions, "alpn"> & ConnectionDependencies;
+export type Http2ServerOptions = Omit<TcpServerOptions, "alpn"> & CallDependencies;
 
 /** @throws ListenError if the port is not available. */
 export function startHttp2Server(

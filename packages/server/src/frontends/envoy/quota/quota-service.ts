@@ -64,7 +64,7 @@ export class QuotaService implements GrpcService {
     }
 
     try {
-      access.identify(call.socket, call.head);
+      access.identify(call.socket, call.headers);
     } catch (error) {
       this.#reject(call, error);
       return IGNORE_MESSAGES;

@@ -59,7 +59,7 @@ export class QuotaUsages {
     stream.domain ||= readDomain(message);
     const { call, domain } = stream;
     // Identify the caller for each message, because a token may be revoked while its stream is open.
-    const caller = this.#context.access.identify(call.socket, call.head);
+    const caller = this.#context.access.identify(call.socket, call.headers);
 
     for (const { id, ...counts } of readReports(message)) {
       if (id === undefined) {
