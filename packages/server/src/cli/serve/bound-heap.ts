@@ -1,34 +1,57 @@
-// Keeps V8 from holding hundreds of MB of garbage. On a large machine, it lets the young generation grow to 128 MB, and
-// the old one to four times its live data. Five reloads of 100,000 plans took 448 MB instead of about 300.
+// Tunes V8's garbage collector for a service. Its defaults fail in three ways:
+//
+// - Each gRPC call leaves a stream of node:http2, which survives the young generation. The larger that generation is,
+//   the longer its collection pauses the service: the p99 was 10 ms instead of 2.4.
+// - Those streams then fill the old generation. If it is small, full collections follow each other closely.
+// - If it is large, V8 lets it grow to four times its live data. Five reloads of 100,000 plans took 448 MB, not 300.
+//
+// V8 reads --max-semi-space-size only at its start. The two flags that are set here are read at each collection.
 
 import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
 
-/** Both halves together. Node 22 has this bound by itself. */
-const MAX_YOUNG_BYTES = 32 * 2 ** 20;
-/** A service without many overrides or keys stays below this, and keeps the default. */
-const LARGE_OLD_BYTES = 48 * 2 ** 20;
+/** Both halves together, as with --max-semi-space-size=4. */
+const MAX_YOUNG_BYTES = 8 * 2 ** 20;
+/** After a full collection, the old generation may grow by this much before the next one, within the bounds below. */
+const OLD_GROWTH_BYTES = 64 * 2 ** 20;
+const MIN_OLD_GROWTH_PERCENT = 15;
+const MAX_OLD_GROWTH_PERCENT = 300;
 
-/**
- * V8 reads --max-semi-space-size only at its start, but these flags at each collection. They are set only when needed,
- * because the compile cache is valid for one set of flags.
- * @param nodeOptions those of the process. If they set one of these sizes, nothing is changed.
- */
-export function boundHeap(nodeOptions: string): void {
-  if (/semi.space|heap.growing/.test(nodeOptions)) return;
-  let isFull = false;
-  let isLarge = false;
+export interface HeapBounds {
+  /** Call it when the service has started. Until then, the flags change only if the heap exceeds its bound. */
+  apply(): void;
+}
+
+/** @param nodeOptions those of the process. If they set one of these sizes, nothing is changed. */
+export function boundHeap(nodeOptions: string): HeapBounds {
+  const isTunedByUser = /semi.space|heap.growing/.test(nodeOptions);
+  let currentFlags: string | undefined;
+
+  function apply(): void {
+    const flags = chooseFlags();
+    if (isTunedByUser || flags === currentFlags) return;
+
+    currentFlags = flags;
+    setFlagsFromString(flags);
+  }
+
+  // Compiled code is cached for one set of flags, so an early change would slow the start by a sixth.
   new PerformanceObserver(() => {
-    const spaces = getHeapSpaceStatistics();
-    const sizeOf = (name: string) =>
-      spaces.find((space) => space.space_name === name)?.space_size ?? 0;
-    // Its size doubles in each step, and shrinks when the service is idle.
-    if (isFull !== sizeOf("new_space") > MAX_YOUNG_BYTES / 2) {
-      isFull = !isFull;
-      setFlagsFromString(`--semi-space-growth-factor=${isFull ? 1 : 2}`);
-    }
-    if (isLarge || sizeOf("old_space") < LARGE_OLD_BYTES) return;
-    isLarge = true;
-    setFlagsFromString("--heap-growing-percent=15");
+    if (currentFlags !== undefined || sizeOf("new_space") > MAX_YOUNG_BYTES) apply();
   }).observe({ type: "gc" });
+
+  return { apply };
+}
+
+function chooseFlags(): string {
+  // The young generation doubles in each step, and shrinks when the service is idle.
+  const youngFactor = sizeOf("new_space") > MAX_YOUNG_BYTES / 2 ? 1 : 2;
+
+  const percent = Math.round((100 * OLD_GROWTH_BYTES) / sizeOf("old_space"));
+  const oldPercent = Math.min(Math.max(percent, MIN_OLD_GROWTH_PERCENT), MAX_OLD_GROWTH_PERCENT);
+  return `--semi-space-growth-factor=${youngFactor} --heap-growing-percent=${oldPercent}`;
+}
+
+function sizeOf(name: "new_space" | "old_space"): number {
+  return getHeapSpaceStatistics().find((space) => space.space_name === name)?.space_size ?? 0;
 }

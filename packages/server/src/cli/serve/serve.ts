@@ -50,7 +50,7 @@ export async function serve(
 
   // V8 would keep much garbage. Its heap is bounded, unless the user has set its size in the options of Node.
   const nodeOptions = `${process.execArgv} ${environment.NODE_OPTIONS}`;
-  boundHeap(nodeOptions);
+  const heapBounds = boundHeap(nodeOptions);
 
   // Signals are caught from the very start. Until the service runs, there is nothing to reload.
   let reload = () => {};
@@ -84,6 +84,8 @@ export async function serve(
     reporter.cannotStart(describeStartError(error, hasPortOption));
     return EXIT.failed;
   }
+
+  heapBounds.apply();
 
   const follower = followFile(
     { ...foundFile, versions: loaded.versions },

@@ -7,29 +7,34 @@ import { test } from "vitest";
 
 const MODULE = new URL("../../../src/cli/serve/bound-heap.ts", import.meta.url).href;
 
-/** Returns the largest size of the young generation in MiB, while a million objects are created and kept. */
-async function youngMiB(nodeOptions: string): Promise<number> {
+/**
+ * Returns the size of the young generation in MiB, while a million objects are created and kept. It is the median of
+ * the second half of the run, because V8 exceeds any bound for a moment while it marks the old generation.
+ */
+async function youngMiB(nodeOptions: string, phase: "starting" | "serving"): Promise<number> {
   const program = `
     import { getHeapSpaceStatistics } from "node:v8";
     import { boundHeap } from "${MODULE}";
-    boundHeap("${nodeOptions}");
+    const bounds = boundHeap("${nodeOptions}");
+    if (${phase === "serving"}) bounds.apply();
     const kept = [];
-    let most = 0;
+    const sizes = [];
     while (kept.length < 200) {
       kept.push(Array.from({ length: 5_000 }, (_, index) => ({ index, list: [index] })));
       await new Promise(setImmediate);
-      most = Math.max(most, getHeapSpaceStatistics().find((one) => one.space_name === "new_space").space_size);
+      sizes.push(getHeapSpaceStatistics().find((space) => space.space_name === "new_space").space_size);
     }
-    console.log(most / 2 ** 20);`;
+    console.log(sizes.slice(100).sort((a, b) => a - b)[50] / 2 ** 20);`;
   const args = ["--max-semi-space-size=64", "--input-type=module", "--eval", program];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args);
   assert.doesNotMatch(stderr, /flag/);
   return Number(stdout);
 }
 
-test("the young generation stays at 32 MiB, unless the user has set its size", {
+test("the young generation stays at 8 MiB, or 16 during the start, unless the user has set its size", {
   tags: "long",
 }, async () => {
-  assert.ok((await youngMiB("")) <= 32);
-  assert.ok((await youngMiB("--max-semi-space-size=64")) > 32);
+  assert.ok((await youngMiB("", "serving")) <= 8);
+  assert.ok((await youngMiB("", "starting")) <= 16);
+  assert.ok((await youngMiB("--max-semi-space-size=64", "serving")) > 32);
 });
