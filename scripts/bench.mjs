@@ -3,7 +3,12 @@
 
 import { delimiter } from "node:path";
 import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
-import { installBottleneck, installEsbuild, installPeers } from "./programs/peers.mjs";
+import {
+  installBottleneck,
+  installEsbuild,
+  installH2load,
+  installPeers,
+} from "./programs/peers.mjs";
 import { installPythonPackage, pythonDirectory } from "./programs/python-packages.mjs";
 import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
@@ -16,6 +21,7 @@ ensurePackages();
 
 const peers = runsDefaults || isNamed("service", "frontends", "latency") ? installPeers() : {};
 if (runsDefaults || isNamed("jobs")) peers.bottleneck = installBottleneck();
+if (isNamed("against")) peers.h2load = installH2load();
 if (isNamed("bundle")) peers.esbuild = installEsbuild();
 process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(peers);
 

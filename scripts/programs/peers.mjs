@@ -4,11 +4,10 @@
 import { join } from "node:path";
 import { buildCargoProgram, cargoDirectory } from "./cargo-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./debian-programs.mjs";
-import { buildGoProgram, goDirectory } from "./go-programs.mjs";
+import { buildGoProgram, ENVOY_RATELIMIT, GHZ, goDirectory } from "./go-programs.mjs";
 import { cacheDirectory, installOnce } from "./install-once.mjs";
 
 const THROTTLECRAB = "throttlecrab-server@0.4.40";
-const GHZ = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.21.0";
 const BOTTLENECK = "bottleneck@2.19.5";
 const ESBUILD = "esbuild@0.28.2";
@@ -16,7 +15,6 @@ const ESBUILD = "esbuild@0.28.2";
 /** Installs each program that this machine can install. The rate limiters also get their `version`. */
 export function installPeers() {
   const debianProblem = downloadPrograms({
-    h2load: "nghttp2-client",
     "redis-benchmark": "redis-tools",
     protoc: "protobuf-compiler",
   });
@@ -28,12 +26,21 @@ export function installPeers() {
   );
 
   return {
-    h2load: toResult(debianProblem, join(DEBIAN_BIN, "h2load")),
+    h2load: installH2load(),
     "redis-benchmark": toResult(debianProblem, join(DEBIAN_BIN, "redis-benchmark")),
     ghz: installGoProgram(GHZ, "ghz"),
     throttlecrab: { ...throttlecrab, version: versionOf(THROTTLECRAB) },
     gubernator: { ...installGoProgram(GUBERNATOR, "gubernator"), version: versionOf(GUBERNATOR) },
+    "envoyproxy/ratelimit": {
+      ...installGoProgram(ENVOY_RATELIMIT, "service_cmd"),
+      // It has no recent release, so its version ends with a commit.
+      version: ENVOY_RATELIMIT.split("-").at(-1),
+    },
   };
+}
+
+export function installH2load() {
+  return toResult(downloadPrograms({ h2load: "nghttp2-client" }), join(DEBIAN_BIN, "h2load"));
 }
 
 export function installEsbuild() {
