@@ -41,10 +41,11 @@ export function anchorOf(title: string): string {
 }
 
 function verdictRow({ bound, value, unit, met }: Verdict): string[] {
-  const { title, atLeast, atMost } = bound;
+  const { title, atLeast, atMost, tolerance } = bound;
   const sign = atLeast === atMost ? "=" : atLeast === undefined ? "≤" : "≥";
   const limit = show((atLeast ?? atMost)!, unit).replace(/\.0+\b|(\.\d*[1-9])0+\b/, "$1");
-  return [title, `${sign} ${limit}`, show(value, unit), met ? "met" : "**missed**"];
+  const margin = tolerance === undefined ? "" : `, within ${100 * tolerance} %`;
+  return [title, `${sign} ${limit}${margin}`, show(value, unit), met ? "met" : "**missed**"];
 }
 
 /** Writes a table with aligned columns. */

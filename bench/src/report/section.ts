@@ -43,6 +43,8 @@ export interface Bound {
   readonly against?: string;
   readonly atLeast?: number;
   readonly atMost?: number;
+  /** A value that exceeds `atMost` by this share still meets the bound. Default: 0. */
+  readonly tolerance?: number;
 }
 
 /** One table of the report. */
@@ -78,7 +80,8 @@ export function judge(section: Section): Verdict[] {
       against === undefined
         ? figure(section, contender, column)
         : { value: ratio(section, contender, against, column), unit: "ratio" as const };
-    const met = value >= (bound.atLeast ?? -Infinity) && value <= (bound.atMost ?? Infinity);
+    const { atLeast = -Infinity, atMost = Infinity, tolerance = 0 } = bound;
+    const met = value >= atLeast && value <= atMost * (1 + tolerance);
     return { bound, value, unit, met };
   });
 }
