@@ -119,7 +119,7 @@ async function runPlace(scenario: Scenario, effort: Effort): Promise<Section> {
 }
 
 async function runGrpc(path: string, names: Names, effort: Effort): Promise<Section> {
-  const withToken = `${names.here}, with a token for one policy`;
+  const withToken = `${names.here}, with a token`;
   const subjects: GrpcSubject[] = [
     { contender: names.there, checkout: path, values: [] },
     { contender: names.here, checkout: HERE, values: [] },
@@ -131,7 +131,7 @@ async function runGrpc(path: string, names: Names, effort: Effort): Promise<Sect
   return {
     title: "Against another checkout: unary gRPC, in memory",
     how:
-      "128 calls in flight on 4 connections, over 10,000 keys. The figures are decisions per second of the service's " +
+      "h2load repeats one call, 32 at once on each of 4 connections. The figures are decisions per second of the service's " +
       "processor time, so that a slow load generator hides no difference.",
     measurements: subjects.map(({ contender, values }) => ({
       contender,

@@ -7,15 +7,28 @@ import { join } from "node:path";
 import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 import type { Effort } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
+import { AMPLE, SCARCE, tokenBucketOf } from "../service/limits.ts";
+import { prepareLoad, verify } from "../service/measure.ts";
+import { asService, sumMetric } from "../service/servers.ts";
+import { checkLimitTarget } from "../service/targets.ts";
 import { startServiceOf } from "./start-service.ts";
 
-const LOAD_FILE = new URL("./grpc-load.ts", import.meta.url);
+const MANY_KEYS_FILE = new URL("./many-keys-load.ts", import.meta.url);
+const CONCURRENCY = { connections: 4, streams: 32 };
 const TOKEN = `tg_${"x".repeat(32)}`;
-const POLICIES =
-  "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000000000, refill: 1/s }] } }\n";
-const CALLER = `{ tokenHash: "sha256:${hash("sha256", TOKEN)}", permissions: check, policies: api }`;
+const POLICIES = policiesWith(tokenBucketOf(AMPLE));
+const CALLER = `{ tokenHash: "sha256:${hash("sha256", TOKEN)}", permissions: check, policies: [${AMPLE.name}, ${SCARCE.name}] }`;
 const ACCESS = `access: { callers: { bench: ${CALLER} } }\n`;
 const WARM_UP_MS = 3_000;
+
+/** Returns the policy of the timed calls, with this limit, and the scarce policy. */
+function policiesWith(limit: object): string {
+  const policies = {
+    [AMPLE.name]: { limits: [limit] },
+    [SCARCE.name]: { limits: [tokenBucketOf(SCARCE)] },
+  };
+  return `policies: ${JSON.stringify(policies)}\n`;
+}
 
 /** A service to measure. */
 export interface GrpcSubject {
@@ -31,25 +44,21 @@ export async function measureGrpc(
   subjects: readonly GrpcSubject[],
   { rounds, sliceMs }: Effort,
 ): Promise<void> {
-  const open: (Contender | TidegateProcess)[] = [];
+  const open: TidegateProcess[] = [];
   const turns: (() => Promise<void>)[] = [];
   try {
     for (const { contender, checkout, hasToken, values } of subjects) {
       const service = await startServiceOf(checkout, POLICIES + (hasToken ? ACCESS : ""));
       open.push(service);
-      const load = await startContender(contender, LOAD_FILE, [
-        String(service.grpcPort),
-        ...(hasToken ? [TOKEN] : []),
-      ]);
-      open.push(load);
-      await readTotals(service);
-      await load.measure({ sliceMs: WARM_UP_MS });
+      const target = checkLimitTarget(
+        asService(service),
+        CONCURRENCY,
+        hasToken ? TOKEN : undefined,
+      );
+      const load = await prepareLoad({ ...target, name: contender }, WARM_UP_MS);
       turns.push(async () => {
-        const before = await readTotals(service);
-        await load.measure({ sliceMs: 3 * sliceMs });
-        const { decisions, seconds } = await readTotals(service);
-        if (decisions === before.decisions) throw new Error(`${contender} decided nothing`);
-        values.push((decisions - before.decisions) / (seconds - before.seconds));
+        const { cpuUs } = await load(3 * sliceMs);
+        values.push(1_000_000 / cpuUs);
       });
     }
     for (let round = 0; round < rounds; round += 1) {
@@ -62,13 +71,14 @@ export async function measureGrpc(
 
 /** No key is denied, and none expires. */
 const MANY_KEYS_POLICIES = `maxMemory: 256MiB
-policies: { api: { limits: [{ algorithm: token-bucket, capacity: 30000, refill: 1/d }] } }`;
+${policiesWith({ algorithm: "token-bucket", capacity: 30_000, refill: "1/d" })}`;
 
-/** Starts a load for many keys, and calls the service once for each. */
-async function fillKeys({ grpcPort }: TidegateProcess, keys: number): Promise<Contender> {
-  const file = new URL("./many-keys-load.ts", import.meta.url);
-  const load = await startContender("the load", file, [String(grpcPort)]);
-  while ((await load.measure({ sliceMs: 1_000, keys, fills: 1 })).sent! < keys);
+/** Starts a load for many keys, which first checks each key once. */
+async function fillKeys(service: TidegateProcess, keys: number): Promise<Contender> {
+  await verify(checkLimitTarget(asService(service)));
+  const args = [String(service.grpcPort), String(keys)];
+  const load = await startContender("the load", MANY_KEYS_FILE, args);
+  await load.measure({ sliceMs: WARM_UP_MS, isWarmUp: true });
   return load;
 }
 
@@ -91,7 +101,7 @@ export async function measureManyKeys(
     const before = await Promise.all(services.map(readTotals));
     for (let round = 0; round < rounds; round += 1)
       for (const load of round % 2 === 0 ? loads : loads.toReversed())
-        p99s.set(load, (await load.measure({ sliceMs: 15 * sliceMs, keys })).p99Ms!);
+        p99s.set(load, (await load.measure({ sliceMs: 15 * sliceMs })).p99Ms!);
     for (const [at, { values }] of subjects.entries()) {
       const { decisions, seconds } = await readTotals(services[at]!);
       values.push((decisions - before[at]!.decisions) / (seconds - before[at]!.seconds));
@@ -115,15 +125,9 @@ export async function measureManyKeys(
 
 /** Returns a service's decisions and its processor time so far. */
 async function readTotals({ adminPort }: TidegateProcess) {
-  const lines = (await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text()).split("\n");
-  const sum = (name: string) => {
-    return lines
-      .filter((line) => line.startsWith(name))
-      .reduce((total, line) => total + Number(line.split(" ").at(-1)), 0);
-  };
   return {
-    decisions: sum("rate_limiter_request_total"),
-    seconds: sum("process_cpu_seconds_total"),
+    decisions: await sumMetric(adminPort, /^rate_limiter_request_total/),
+    seconds: await sumMetric(adminPort, /^process_cpu_seconds_total/),
   };
 }
 

@@ -1,5 +1,6 @@
-// An Express application with the middleware of one checkout, in its own process. Arguments: the checkout, and the port
-// of Redis. The path of a request is its key. A measurement returns the process id and the port.
+// An Express application with the middleware of one checkout, in its own process. Arguments: the checkout, the port of
+// Redis, and the token bucket as JSON. The path of a request is its key. A measurement returns the process id and the
+// port.
 
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
@@ -8,7 +9,7 @@ import { Redis } from "ioredis";
 import { importLibrary, patientOptionsOf } from "../against/checkout.ts";
 import { answerMeasurements } from "../process/answer.ts";
 
-const [checkout, redisPort] = process.argv.slice(2);
+const [checkout, redisPort, bucket] = process.argv.slice(2);
 const load = (subpath: string) => importLibrary(checkout!, subpath);
 const { createLimiter, tokenBucket }: typeof import("tidegate") = await load(".");
 const { redisStore }: typeof import("tidegate/redis") = await load("./redis");
@@ -19,7 +20,7 @@ const limiter = createLimiter({
   store: redisStore({ client }),
   policies: {
     api: {
-      limits: [tokenBucket({ capacity: 1_000_000, refill: "10/s" })],
+      limits: [tokenBucket(JSON.parse(bucket!))],
       ...patientOptionsOf(checkout!),
     },
   },

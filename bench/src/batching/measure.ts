@@ -8,7 +8,11 @@ import { cpuMsOf } from "../process/cpu-time.ts";
 import { closedLoop } from "../process/load.ts";
 import type { Column, Measurement } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import type { Server, ServerKind } from "./servers.ts";
+import { requireAllowAndDeny, SCARCE, tokenBucketOf } from "../service/limits.ts";
+import type { Bucket, Server, ServerKind } from "./servers.ts";
+
+/** No load empties it, and it refills so slowly that its keys stay in Redis. */
+const BUCKET: Bucket = { capacity: 1_000_000, refill: "10/s" };
 
 export const CONNECTIONS = 64;
 export const PER_CALL = "checks per script call";
@@ -16,7 +20,8 @@ export const SERVERS_METHOD =
   "The requests a second that a whole server answers if Redis checks each of them. More is better. The " +
   `load comes over ${CONNECTIONS} connections, each with one request in flight, and uses 1,000 token ` +
   "buckets. *Checks per script call* shows how many requests share one call to Redis, according to " +
-  "`INFO commandstats`.";
+  "`INFO commandstats`. The load generator is a Node process that shares the machine, so it can limit the " +
+  "rate, above all over gRPC.";
 
 /** A server to measure. */
 export interface ServerSubject {
@@ -59,9 +64,11 @@ async function measureOnce(
   const open: (Server | RedisServer)[] = [redis];
   const turns: (() => Promise<unknown>)[] = [];
   try {
-    for (const { server, checkout, slices } of rows) {
-      const started = await server.start(checkout, redis);
+    for (const subject of rows) {
+      const { server, checkout, slices } = subject;
+      const started = await server.start(checkout, redis, BUCKET);
       open.push(started);
+      await verify(subject, started);
       const load = await openLoad(started, redis);
       // Time for V8 to optimize the server's code.
       await load(8 * sliceMs);
@@ -75,15 +82,37 @@ async function measureOnce(
   }
 }
 
+/** Requires that a server allows a request, and that a second one with a scarce limit denies the same request. */
+async function verify(
+  { contender, server, checkout }: ServerSubject,
+  timed: Server,
+): Promise<void> {
+  const { capacity, refill } = tokenBucketOf(SCARCE);
+  const redis = await startRedis();
+  let scarce: Server | undefined;
+  try {
+    scarce = await server.start(checkout, redis, { capacity, refill });
+    const checkTimed = await timed.connect();
+    const checkScarce = await scarce.connect();
+    await requireAllowAndDeny(contender, (limit) =>
+      limit === SCARCE ? checkScarce(0) : checkTimed(0),
+    );
+  } finally {
+    await scarce?.stop();
+    await redis.stop();
+  }
+}
+
 /** Opens the connections. The returned function keeps them busy for a time. */
 async function openLoad({ pid, connect }: Server, { client }: RedisServer) {
   const idle = await Promise.all(Array.from({ length: CONNECTIONS }, connect));
   return async (durationMs: number): Promise<Slice> => {
     let requests = 0;
     const sendOnIdle = async (index: number) => {
-      const send = idle.pop()!;
-      await send(index);
-      idle.push(send);
+      const check = idle.pop()!;
+      // The policy denies a request if Redis fails, so this also catches an outage.
+      if (!(await check(index))) throw new Error("a request within its limit was denied");
+      idle.push(check);
       requests += 1;
     };
     const account = await beginAccount(client);

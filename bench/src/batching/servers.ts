@@ -5,31 +5,39 @@ import { connect } from "node:net";
 import type { RedisServer } from "tidegate-test-support/redis-server";
 import { patientOptionsOf } from "../against/checkout.ts";
 import { startServiceOf } from "../against/start-service.ts";
-import { encodeHeaders, Http2Connection } from "../grpc/http2-connection.ts";
-import { encodeCheck, framed } from "../grpc/messages.ts";
+import { GrpcClient } from "../grpc/client.ts";
+import { CHECK_LIMIT_PATH, encodeCheck, isAllowed } from "../grpc/messages.ts";
 import { startContender } from "../process/contender.ts";
-import type { Send } from "../process/load.ts";
 
 const EXPRESS_FILE = new URL("./express.ts", import.meta.url);
 const KEYS = Array.from({ length: 1_000 }, (_, index) => `user:${1_000_000 + index}`);
-const LIMITS = [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "10/s" }];
+
+/** Sends a request for the key with this index, and returns whether it was allowed. @throws if the answer is an error. */
+type Check = (index: number) => Promise<boolean>;
+
+/** The token bucket of each key. */
+export interface Bucket {
+  readonly capacity: number;
+  readonly refill: string;
+}
 
 export interface ServerKind {
   readonly name: string;
-  start(checkout: string, redis: RedisServer): Promise<Server>;
+  start(checkout: string, redis: RedisServer, bucket: Bucket): Promise<Server>;
 }
 
 export interface Server {
   readonly pid: number;
   /** Opens a connection for one request at a time. It ends with the server. */
-  connect(): Promise<Send>;
+  connect(): Promise<Check>;
   stop(): Promise<void>;
 }
 
 export const EXPRESS: ServerKind = {
   name: "Express",
-  async start(checkout, redis) {
-    const child = await startContender("Express", EXPRESS_FILE, [checkout, String(redis.port)]);
+  async start(checkout, redis, bucket) {
+    const args = [checkout, String(redis.port), JSON.stringify(bucket)];
+    const child = await startContender("Express", EXPRESS_FILE, args);
     const { pid, port } = await child.measure();
     return { pid: pid!, connect: () => connectHttp(port!), stop: child.stop };
   },
@@ -37,8 +45,9 @@ export const EXPRESS: ServerKind = {
 
 export const GRPC_FRONTEND: ServerKind = {
   name: "the service over gRPC",
-  async start(checkout, redis) {
-    const policies = { api: { limits: LIMITS, ...patientOptionsOf(checkout) } };
+  async start(checkout, redis, bucket) {
+    const limits = [{ ...bucket, algorithm: "token-bucket" }];
+    const policies = { api: { limits, ...patientOptionsOf(checkout) } };
     const { pid, grpcPort, stop } = await startServiceOf(
       checkout,
       `store: ${redis.url}\npolicies: ${JSON.stringify(policies)}\n`,
@@ -47,28 +56,24 @@ export const GRPC_FRONTEND: ServerKind = {
   },
 };
 
-async function connectHttp(port: number): Promise<Send> {
+async function connectHttp(port: number): Promise<Check> {
   const socket = connect({ port, host: "127.0.0.1", noDelay: true }).setEncoding("latin1");
   await once(socket, "connect");
   // A killed server may reset the connection. During a request, once() rejects.
   socket.on("error", () => {});
   return async (index) => {
     socket.write(`GET /${KEYS[index % KEYS.length]} HTTP/1.1\r\nHost: shop.example\r\n\r\n`);
-    // A response without a body arrives in one piece.
+    // These short responses arrive in one piece.
     const [response] = await once(socket, "data");
-    if (!response.startsWith("HTTP/1.1 204")) throw new Error(`not allowed: ${response}`);
+    if (response.startsWith("HTTP/1.1 204")) return true;
+    if (response.startsWith("HTTP/1.1 429")) return false;
+    throw new Error(`Express answered with an error: ${response}`);
   };
 }
 
-const HEADERS = encodeHeaders("/tidegate.v1.RateLimiter/CheckLimit");
-const MESSAGES = KEYS.map((key) => framed(encodeCheck("api", key)));
-/** The tag of the first field of a decision, `allowed`. It is left out if false. */
-const ALLOWED = 0x08;
+const MESSAGES = KEYS.map((key) => encodeCheck("api", key));
 
-async function connectGrpc(port: number): Promise<Send> {
-  const connection = await Http2Connection.open(port);
-  return async (index) => {
-    const decision = await connection.ask(HEADERS, MESSAGES[index % MESSAGES.length]!);
-    if (decision[0] !== ALLOWED) throw new Error(`not allowed: ${decision}`);
-  };
+async function connectGrpc(port: number): Promise<Check> {
+  const client = new GrpcClient({ port, path: CHECK_LIMIT_PATH });
+  return async (index) => isAllowed(await client.call(MESSAGES[index % MESSAGES.length]!));
 }

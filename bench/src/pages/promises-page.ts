@@ -75,6 +75,20 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
       "If their limit has room, scheduled jobs must not pile up behind the round trips to Redis. See [the " +
       "test](jobs.md).",
   },
+  service: {
+    title: "The service needs less processor time than those in Go",
+    text:
+      "At full load over gRPC, a call must take clearly less processor time (CPU) than in gubernator, which " +
+      "counts in memory, and in envoyproxy/ratelimit, which counts in Redis. These ratios vary from run to " +
+      "run, so a result within 10 % of its target counts as met. See [the tests](tables.md#the-service).",
+  },
+  latency: {
+    title: "The service answers quickly under a steady load",
+    text:
+      "At 3,000 calls a second, the service must answer without an error, and within 2 ms on average. It " +
+      "must need no more processor time than envoyproxy/ratelimit, and its latency must stay close to that " +
+      "service's. See [the tests](tables.md#service-at-3000-requests-a-second).",
+  },
 };
 
 /** Returns the page. */

@@ -5,6 +5,8 @@ import { barOf, showGain } from "../report/figures.ts";
 import { ratio, type Section } from "../report/section.ts";
 import {
   CHECK_LIMIT,
+  ENVOY_ONE,
+  ENVOY_RATELIMIT,
   FORWARD_AUTH,
   GUBERNATOR,
   HTTP_CHECK,
@@ -12,9 +14,9 @@ import {
   THROTTLECRAB,
 } from "./names.ts";
 
-/** Returns the answers for gRPC, and for the other frontends. */
-export function answerService([grpc, single, http, resp]: readonly Section[]): Answer[] {
-  return [answerGrpc(grpc!, single!), answerOthers(http!, resp!)];
+/** Returns the answers for gRPC in memory and with Redis, and for the other frontends. */
+export function answerService([grpc, single, redis, http, resp]: readonly Section[]): Answer[] {
+  return [answerGrpc(grpc!, single!), answerRedis(redis!), answerOthers(http!, resp!)];
 }
 
 function answerGrpc(section: Section, single: Section): Answer {
@@ -42,6 +44,25 @@ function answerGrpc(section: Section, single: Section): Answer {
     comparisons: others.map((other) => {
       return { work: "gRPC on one core", other, ratio: ratio(section, CHECK_LIMIT, other) };
     }),
+  };
+}
+
+function answerRedis(section: Section): Answer {
+  const other = ENVOY_RATELIMIT;
+  const gain = ratio(section, ENVOY_ONE, other);
+  return {
+    question: "How fast is the service with Redis?",
+    text:
+      `Tidegate and ${other} (Go) get the same calls of Envoy's rate limit API, and count them in Redis. ` +
+      `On one core, with many calls at once, Tidegate is ${showGain(gain, "as fast")}.`,
+    name: "grpc-redis",
+    chart: {
+      title: "gRPC calls on one core, with Redis",
+      hint: "more is better",
+      groups: [[barOf(section, ENVOY_ONE), barOf(section, other)]],
+    },
+    section,
+    comparisons: [{ work: "gRPC with Redis on one core", other, ratio: gain }],
   };
 }
 

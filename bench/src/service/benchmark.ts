@@ -2,89 +2,91 @@
 // of one request.
 
 import { freePort } from "tidegate-test-support/free-port";
-import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import type { Benchmark, Effort } from "../benchmark.ts";
-import { encodeBatch, encodeFields } from "../grpc/messages.ts";
 import type { Section } from "../report/section.ts";
 import { answerService } from "./answers.ts";
-import { grpcLoad, respLoad } from "./loads.ts";
-import { GUBERNATOR, THROTTLE, THROTTLECRAB } from "./names.ts";
-import { type Peer, pinServer, startGubernator, startThrottlecrab } from "./peers.ts";
+import type { Limit } from "./limits.ts";
+import { CPU, measure, ratioBound } from "./measure.ts";
 import {
-  CONFIGURATION,
+  CHECK_LIMIT,
+  ENVOY_ONE,
+  ENVOY_RATELIMIT,
+  GUBERNATOR,
+  THROTTLE,
+  THROTTLECRAB,
+} from "./names.ts";
+import { pinServer } from "./peers.ts";
+import { type Concurrency, respRequest } from "./requests.ts";
+import {
+  asService,
+  configurationOf,
+  type Peer,
+  type Service,
+  startEnvoyRatelimit,
+  startGubernator,
+  startThrottlecrab,
+} from "./servers.ts";
+import {
+  batchTarget,
   checkLimitTarget,
+  envoyTarget,
   envoyTargets,
+  gubernatorTarget,
   httpTargets,
-  KEY,
-  LIMIT,
   MANY,
-  measure,
   type Target,
+  throttlecrabGrpcTarget,
   throttlecrabHttpTarget,
 } from "./targets.ts";
 
-const ONE = { connections: 1, streams: 1 };
+const ONE: Concurrency = { connections: 1, streams: 1 };
 
 export const serviceBenchmark: Benchmark = {
   name: "service",
   async *run(effort) {
-    const respPort = await freePort();
-    const service = await startTidegate(
-      `${CONFIGURATION}resp: { port: ${respPort}, throttlePolicy: b }`,
-    );
-    const peers: Peer[] = [];
-    const keep = (peer: Peer) => {
-      peers.push(peer);
-      return peer;
+    const servers: { stop(): Promise<void> }[] = [];
+    const keep = <Started extends (typeof servers)[number]>(server: Started) => {
+      servers.push(server);
+      return server;
     };
     try {
-      pinServer(service.pid);
+      const respPort = await freePort();
+      const resp = `resp: { port: ${respPort}, throttlePolicy: second }`;
+      const service = keep(await startOnOneCore(configurationOf() + resp));
+
       const crab = keep(await startThrottlecrab("grpc"));
       yield* grpcSections({ service, crab, gubernator: keep(await startGubernator()) }, effort);
+
+      const onRedis = keep(await startOnOneCore(configurationOf(keep(await startRedis()))));
+      const envoy = keep(await startEnvoyRatelimit(keep(await startRedis()), { isPinned: true }));
+      yield await redisSection(onRedis, envoy, effort);
+
       yield await httpSection(service, keep(await startThrottlecrab("http")), effort);
       const ours = { ...service, port: respPort };
       yield* respSections(ours, keep(await startThrottlecrab("redis")), effort);
     } finally {
-      await Promise.all([service, ...peers].map((server) => server.stop()));
+      for (const server of servers.toReversed()) await server.stop();
     }
   },
   answer: answerService,
 };
 
+async function startOnOneCore(yaml: string): Promise<Service> {
+  const service = await startTidegate(yaml);
+  pinServer(service.pid);
+  return asService(service);
+}
+
 async function* grpcSections(
-  { service, crab, gubernator }: { service: TidegateProcess; crab: Peer; gubernator: Peer },
+  { service, crab, gubernator }: { service: Service; crab: Peer; gubernator: Peer },
   effort: Effort,
 ): AsyncIterable<Section> {
-  const checks = async (shape: typeof MANY): Promise<Target[]> => {
-    // key, max_burst, count_per_period, period in seconds, quantity
-    const throttle = encodeFields([KEY, LIMIT, LIMIT, 1, 1]);
-    // name, unique_key, hits, limit, duration in milliseconds
-    const limits = encodeFields([encodeFields(["a", KEY, 1, LIMIT, 1_000])]);
-    const theirs = (port: number, path: string, message: Buffer) => {
-      return grpcLoad({ port, path, message }, shape);
-    };
-    return [
-      await checkLimitTarget(service, shape),
-      [THROTTLECRAB, crab, await theirs(crab.port, "/throttlecrab.RateLimiter/Throttle", throttle)],
-      [
-        GUBERNATOR,
-        gubernator,
-        await theirs(gubernator.port, "/pb.gubernator.V1/GetRateLimits", limits),
-      ],
-    ];
-  };
-  const batch = encodeBatch(
-    "c",
-    Array.from({ length: 100 }, (_, index) => `user:${index}`),
-  );
-  const batches = await grpcLoad(
-    { port: service.grpcPort, path: "/tidegate.v1.RateLimiter/CheckLimits", message: batch },
-    { ...MANY, streams: 2 },
-  );
-  const targets: Target[] = [
-    ...(await checks(MANY)),
-    ...(await envoyTargets(service)),
-    ["Tidegate, CheckLimits with 100 keys", service, batches],
+  const checks = (concurrency: Concurrency): Target[] => [
+    checkLimitTarget(service, concurrency),
+    throttlecrabGrpcTarget(crab, concurrency),
+    gubernatorTarget(gubernator, concurrency),
   ];
   yield {
     title: "Service over gRPC",
@@ -92,18 +94,50 @@ async function* grpcSections(
       "Calls a second under heavy load. More is better. h2load repeats one call, 32 at once on each of 8 " +
       "connections. The Envoy rows use Envoy's rate limit API. In the last row, each call checks 100 keys, " +
       "and each connection has 2 calls in flight.",
-    ...(await measure(targets, effort)),
+    ...(await measure([...checks(MANY), ...envoyTargets(service), batchTarget(service)], effort)),
+    bounds: [
+      ratioBound("in memory, at full load: CPU", {
+        contender: CHECK_LIMIT,
+        against: GUBERNATOR,
+        column: CPU,
+        atMost: 0.7,
+      }),
+    ],
   };
   yield {
     title: "Service over gRPC, one call at a time",
     how:
       "Calls a second on one connection, if each call waits for the answer to the previous one. More is " +
       "better.",
-    ...(await measure(await checks(ONE), effort)),
+    ...(await measure(checks(ONE), effort)),
   };
 }
 
-async function httpSection(service: TidegateProcess, crab: Peer, effort: Effort): Promise<Section> {
+async function redisSection(service: Service, envoy: Peer, effort: Effort): Promise<Section> {
+  const targets = [
+    envoyTarget(ENVOY_ONE, { ...service, port: service.grpcPort }),
+    envoyTarget(ENVOY_RATELIMIT, envoy),
+    checkLimitTarget(service),
+  ];
+  return {
+    title: "Service over gRPC, with Redis",
+    how:
+      "Calls a second under the same heavy load, if each server counts in a Redis of its own. More is better. " +
+      "The first two rows get the same call of Envoy's rate limit API. Redis may run on either core, and its " +
+      "processor time is not included.",
+    ...(await measure(targets, effort)),
+    bounds: [
+      ratioBound("with Redis, at full load: CPU", {
+        contender: ENVOY_ONE,
+        against: ENVOY_RATELIMIT,
+        column: CPU,
+        atMost: 0.7,
+      }),
+    ],
+  };
+}
+
+async function httpSection(service: Service, crab: Peer, effort: Effort): Promise<Section> {
   const targets = [...httpTargets(service), throttlecrabHttpTarget(crab)];
   return {
     title: "Service over HTTP",
@@ -113,10 +147,21 @@ async function httpSection(service: TidegateProcess, crab: Peer, effort: Effort)
 }
 
 async function* respSections(ours: Peer, crab: Peer, effort: Effort): AsyncIterable<Section> {
-  const throttle = `THROTTLE user:__rand_int__ ${LIMIT} 60 60 1`;
+  // The bucket has the limit's units, and refills one a second.
+  const throttle = ({ name, units }: Limit) => `THROTTLE ${name}:__rand_int__ ${units} 60 60 1`;
   const targets = (pipeline: number): Target[] => [
-    [THROTTLE, ours, respLoad(ours.port, `CL.${throttle}`, pipeline)],
-    [THROTTLECRAB, crab, respLoad(crab.port, throttle, pipeline)],
+    {
+      name: THROTTLE,
+      server: ours,
+      request: (limit) =>
+        respRequest({ port: ours.port, command: `CL.${throttle(limit)}`, allowed: 0 }, pipeline),
+    },
+    {
+      name: THROTTLECRAB,
+      server: crab,
+      request: (limit) =>
+        respRequest({ port: crab.port, command: throttle(limit), allowed: 1 }, pipeline),
+    },
   ];
   yield {
     title: "Service over the Redis protocol",

@@ -1,18 +1,17 @@
 // `npm run bench -- frontends [PATH]`: the processor time of one request through each frontend, here and in that
 // checkout.
 
-import { NO_SLOWER } from "../against/checkout.ts";
+import { describeCheckout, HERE, NO_SLOWER } from "../against/checkout.ts";
+import { startServiceOf } from "../against/start-service.ts";
 import type { Benchmark } from "../benchmark.ts";
 import type { Bound } from "../report/section.ts";
-import { startThrottlecrab } from "./peers.ts";
+import { CPU, measure } from "./measure.ts";
+import { pinServer } from "./peers.ts";
+import { asService, configurationOf, startThrottlecrab } from "./servers.ts";
 import {
-  CPU,
   checkLimitTarget,
-  checkoutsOf,
   envoyTargets,
   httpTargets,
-  measure,
-  startCheckout,
   type Target,
   throttlecrabHttpTarget,
 } from "./targets.ts";
@@ -24,7 +23,10 @@ function noSlower(contender: string, against: string): Bound {
 
 /** @param other path of a checkout whose frontends are measured in the same run. */
 export function createFrontendsBenchmark(other?: string): Benchmark {
-  const checkouts = checkoutsOf(other);
+  const checkouts = [{ checkout: HERE, suffix: "" }];
+  if (other !== undefined)
+    checkouts.push({ checkout: other, suffix: `, at ${describeCheckout(other)}` });
+
   return {
     name: "frontends",
     async *run(effort) {
@@ -33,16 +35,17 @@ export function createFrontendsBenchmark(other?: string): Benchmark {
       const targets: Target[] = [];
       const bounds: Bound[] = [];
       try {
-        for (const [checkout, suffix] of checkouts) {
-          const service = await startCheckout(checkout);
+        for (const { checkout, suffix } of checkouts) {
+          const service = asService(await startServiceOf(checkout, configurationOf()));
           servers.push(service);
+          pinServer(service.pid);
           const own = [
-            await checkLimitTarget(service),
-            ...(await envoyTargets(service)),
+            checkLimitTarget(service),
+            ...envoyTargets(service),
             ...httpTargets(service),
           ];
-          for (const [name, , load] of own) targets.push([name + suffix, service, load]);
-          if (suffix !== "") bounds.push(...own.map(([name]) => noSlower(name, name + suffix)));
+          targets.push(...own.map((target) => ({ ...target, name: target.name + suffix })));
+          if (suffix !== "") bounds.push(...own.map(({ name }) => noSlower(name, name + suffix)));
         }
         yield {
           title: "The frontends of the service",

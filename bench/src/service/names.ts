@@ -1,4 +1,4 @@
-// The contenders of the benchmark "service".
+// The contenders of the benchmarks "service" and "latency".
 
 export const CHECK_LIMIT = "Tidegate, CheckLimit";
 export const ENVOY_ONE = "Tidegate, Envoy with one descriptor";
@@ -8,3 +8,4 @@ export const FORWARD_AUTH = "Tidegate, forward auth";
 export const THROTTLE = "Tidegate, CL.THROTTLE";
 export const THROTTLECRAB = "throttlecrab";
 export const GUBERNATOR = "gubernator";
+export const ENVOY_RATELIMIT = "envoyproxy/ratelimit";

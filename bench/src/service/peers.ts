@@ -1,23 +1,19 @@
-// Other programs: load generators, and rate limit services with their defaults and their memory store. A measured
-// server gets one core, and its load generator another.
+// The paths of other programs, and their cores. A server that is measured at full load gets one core, and its load
+// generator another.
 
-import { execFile, execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
+import { execFile, execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { connect } from "node:net";
 import { promisify } from "node:util";
-import { eventually } from "tidegate-test-support/eventually";
-import { freePort } from "tidegate-test-support/free-port";
-
-/** A running server. */
-export interface Peer {
-  readonly pid: number;
-  readonly port: number;
-  stop(): Promise<void>;
-}
 
 type ProgramName =
-  "h2load" | "redis-benchmark" | "ghz" | "esbuild" | "bottleneck" | "throttlecrab" | "gubernator";
+  | "h2load"
+  | "redis-benchmark"
+  | "ghz"
+  | "esbuild"
+  | "bottleneck"
+  | "throttlecrab"
+  | "gubernator"
+  | "envoyproxy/ratelimit";
 
 /** The programs of scripts/programs/peers.mjs: each has a path, or the reason why it is missing. */
 const PROGRAMS: Partial<
@@ -38,28 +34,9 @@ export function peerVersions(): string[] {
   });
 }
 
-/** Starts throttlecrab, a service in Rust, with one protocol. */
-export async function startThrottlecrab(frontend: "grpc" | "http" | "redis"): Promise<Peer> {
-  const port = await freePort();
-  const args = [
-    `--${frontend}`,
-    `--${frontend}-host`,
-    "127.0.0.1",
-    `--${frontend}-port`,
-    String(port),
-  ];
-  return start(port, [programOf("throttlecrab"), ...args]);
-}
-
-/** Starts gubernator, a service in Go. */
-export async function startGubernator(): Promise<Peer> {
-  const port = await freePort();
-  return start(port, [programOf("gubernator")], {
-    GUBER_GRPC_ADDRESS: `127.0.0.1:${port}`,
-    GUBER_HTTP_ADDRESS: `127.0.0.1:${await freePort()}`,
-    GUBER_ADVERTISE_ADDRESS: `127.0.0.1:${port}`,
-    GUBER_PEER_DISCOVERY_TYPE: "none",
-  });
+/** Returns a command that runs on the core of the servers from its start, so that it starts the threads for one core. */
+export function onServerCore(command: readonly string[]): string[] {
+  return ["taskset", "-c", cores().server, ...command];
 }
 
 /** Moves all threads of a process to the core of the servers. */
@@ -79,24 +56,4 @@ function cores(): { server: string; load: string } {
   const [server, ...others] = /^Cpus_allowed_list:(.*)/m.exec(status)?.[1]?.match(/\d+/g) ?? [];
   if (others.length === 0) throw new Error("this benchmark needs Linux and two cores");
   return { server: server!, load: others.at(-1)! };
-}
-
-async function start(port: number, command: readonly string[], env = {}): Promise<Peer> {
-  // Pinned from its start, so that its runtime starts the threads for one core.
-  const child = spawn("taskset", ["-c", cores().server, ...command], {
-    env: { ...process.env, ...env },
-    stdio: "ignore",
-  });
-  const kill = () => child.kill("SIGKILL");
-  process.on("exit", kill);
-  const ended = once(child, "exit").then(() => void process.off("exit", kill));
-  await eventually(async () => {
-    const socket = connect(port, "127.0.0.1");
-    await once(socket, "connect").finally(() => socket.destroy());
-  });
-  const stop = () => {
-    kill();
-    return ended;
-  };
-  return { pid: child.pid!, port, stop };
 }

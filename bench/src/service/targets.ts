@@ -1,105 +1,153 @@
-// The requests for each frontend of the service, and how the benchmarks measure them.
+// The contenders among the services: each is a server with the request that it is timed on.
 
-import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
-import { describeCheckout, HERE } from "../against/checkout.ts";
-import { startServiceOf } from "../against/start-service.ts";
-import type { Effort } from "../benchmark.ts";
-import { encodeFields } from "../grpc/messages.ts";
-import { cpuMsOf } from "../process/cpu-time.ts";
-import type { Measurement } from "../report/section.ts";
-import { median } from "../report/statistics.ts";
-import { grpcLoad, httpLoad, type Load } from "./loads.ts";
+import {
+  CHECK_LIMIT_PATH,
+  CHECK_LIMITS_PATH,
+  decodeFields,
+  encodeBatch,
+  encodeCheck,
+  encodeField,
+  encodeFields,
+  isAllowed,
+  isLastAllowed,
+} from "../grpc/messages.ts";
+import type { Limit } from "./limits.ts";
 import {
   CHECK_LIMIT,
   ENVOY_ONE,
   ENVOY_THREE,
   FORWARD_AUTH,
+  GUBERNATOR,
   HTTP_CHECK,
   THROTTLECRAB,
 } from "./names.ts";
-import { type Peer, pinServer } from "./peers.ts";
+import { type Concurrency, grpcRequest, httpRequest, type Request } from "./requests.ts";
+import type { Peer, Server, Service } from "./servers.ts";
 
-export const KEY = "user:42";
-/** Capacity, and units per second. No load reaches it. */
-export const LIMIT = 1_000_000;
-const POLICY = `{ limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: ${LIMIT}/s }] }`;
-export const CONFIGURATION = `
-policies: { a: ${POLICY}, b: ${POLICY}, c: ${POLICY} }
-forwardAuth: { web: { policy: a, key: ip } }
-envoy: { domains: { edge: { descriptors: [{ key: a, policy: a }, { key: b, policy: b }, { key: c, policy: c }] } } }
-`;
-export const MANY = { connections: 8, streams: 32 };
-export const CPU = "server CPU per request";
-
-/** A contender: its name, its server and its load. */
-export type Target = readonly [string, { readonly pid: number }, Load];
-
-/** Returns this checkout and perhaps another one, each with the end of its contenders' names. */
-export function checkoutsOf(other: string | undefined): [checkout: string, suffix: string][] {
-  if (other === undefined) return [[HERE, ""]];
-  return [
-    [HERE, ""],
-    [other, `, at ${describeCheckout(other)}`],
-  ];
+export interface Target {
+  readonly name: string;
+  readonly server: Server;
+  /** The checks in one request. Default: 1. */
+  readonly checks?: number;
+  /** Returns the request that counts against a limit. */
+  request(limit: Limit): Request;
 }
 
-/** Starts the service of a checkout on the core of the servers. Nothing needs to be installed there. */
-export async function startCheckout(checkout: string): Promise<TidegateProcess> {
-  const service = await startServiceOf(checkout, CONFIGURATION);
-  pinServer(service.pid);
-  return service;
-}
+export const MANY: Concurrency = { connections: 8, streams: 32 };
+export const ENVOY_PATH = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
+const KEY = "user:42";
 
-export async function checkLimitTarget(service: TidegateProcess, shape = MANY): Promise<Target> {
-  const path = "/tidegate.v1.RateLimiter/CheckLimit";
-  const message = encodeFields(["a", KEY]);
-  return [CHECK_LIMIT, service, await grpcLoad({ port: service.grpcPort, path, message }, shape)];
-}
-
-export async function envoyTargets(service: TidegateProcess): Promise<Target[]> {
-  const load = (...keys: string[]) => {
-    const descriptors = keys.map((key) => encodeFields([encodeFields([key, KEY])]));
-    // The descriptors repeat field 2.
-    const repeated = descriptors.map((one) => Buffer.from([0x12, one.length, ...one]));
-    const message = Buffer.concat([encodeFields(["edge"]), ...repeated]);
-    const path = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
-    return grpcLoad({ port: service.grpcPort, path, message }, MANY);
+export function checkLimitTarget(service: Service, concurrency = MANY, token?: string): Target {
+  const call = { port: service.grpcPort, path: CHECK_LIMIT_PATH, token, isAllowed };
+  return {
+    name: CHECK_LIMIT,
+    server: service,
+    request: ({ name }) => grpcRequest({ ...call, message: encodeCheck(name, KEY) }, concurrency),
   };
+}
+
+export function batchTarget(service: Service): Target {
+  const keys = Array.from({ length: 100 }, (_, index) => `user:${index}`);
+  const call = { port: service.grpcPort, path: CHECK_LIMITS_PATH, isAllowed: isLastAllowed };
+  return {
+    name: `Tidegate, CheckLimits with ${keys.length} keys`,
+    server: service,
+    checks: keys.length,
+    request({ name }) {
+      return grpcRequest({ ...call, message: encodeBatch(name, keys) }, { ...MANY, streams: 2 });
+    },
+  };
+}
+
+export function envoyTargets(service: Service): Target[] {
+  const server = { ...service, port: service.grpcPort };
+  return [envoyTarget(ENVOY_ONE, server), envoyTarget(ENVOY_THREE, server, ["second", "third"])];
+}
+
+/** Calls Envoy's rate limit API with the descriptor of the limit, and perhaps with further ones. */
+export function envoyTarget(name: string, server: Peer, further: readonly string[] = []): Target {
+  const call = { port: server.port, path: ENVOY_PATH, isAllowed: isAllowedByEnvoyApi };
+  return {
+    name,
+    server,
+    checks: 1 + further.length,
+    request(limit) {
+      const descriptors = [limit.name, ...further].map((key) => {
+        const entry = encodeFields([key, KEY]);
+        return encodeField(2, encodeFields([entry]));
+      });
+      const message = Buffer.concat([encodeField(1, "edge"), ...descriptors]);
+      return grpcRequest({ ...call, message }, MANY);
+    },
+  };
+}
+
+function isAllowedByEnvoyApi(response: Buffer): boolean {
+  const [OK, OVER_LIMIT] = [1, 2];
+  const { 1: code } = decodeFields(response);
+  if (code !== OK && code !== OVER_LIMIT) throw new Error(`the overall code is ${code}`);
+  return code === OK;
+}
+
+export function httpTargets(service: Service): Target[] {
+  const { httpPort } = service;
   return [
-    [ENVOY_ONE, service, await load("a")],
-    [ENVOY_THREE, service, await load("a", "b", "c")],
+    {
+      name: HTTP_CHECK,
+      server: service,
+      request: ({ name }) => httpRequest(httpPort, "/v1/check", { policy: name, key: KEY }),
+    },
+    {
+      name: FORWARD_AUTH,
+      server: service,
+      request: ({ name }) => httpRequest(httpPort, `/forward-auth/${name}`),
+    },
   ];
 }
 
-export function httpTargets(service: TidegateProcess): Target[] {
-  return [
-    [HTTP_CHECK, service, httpLoad(service.httpPort, "/v1/check", { policy: "a", key: KEY })],
-    [FORWARD_AUTH, service, httpLoad(service.httpPort, "/forward-auth/web")],
-  ];
+export function gubernatorTarget(server: Peer, concurrency: Concurrency): Target {
+  const path = "/pb.gubernator.V1/GetRateLimits";
+  const call = { port: server.port, path, isAllowed: isAllowedByGubernator };
+  return {
+    name: GUBERNATOR,
+    server,
+    request({ name, units, seconds }) {
+      // name, unique_key, hits, limit, duration
+      const check = encodeFields([name, KEY, 1, units, 1_000 * seconds]);
+      return grpcRequest({ ...call, message: encodeFields([check]) }, concurrency);
+    },
+  };
 }
 
-export function throttlecrabHttpTarget(crab: Peer): Target {
-  const throttle = { key: KEY, max_burst: LIMIT, count_per_period: LIMIT, period: 1, quantity: 1 };
-  return [THROTTLECRAB, crab, httpLoad(crab.port, "/throttle", throttle)];
+function isAllowedByGubernator(response: Buffer): boolean {
+  const UNDER_LIMIT = 0;
+  const { 1: status = UNDER_LIMIT, 5: error } = decodeFields(decodeFields(response)[1] as Buffer);
+  if (error !== undefined) throw new Error(`gubernator answered with an error: ${error}`);
+  return status === UNDER_LIMIT;
 }
 
-/** Measures the targets in turn, in the other direction every other round. The first one is the comparator. */
-export async function measure(targets: readonly Target[], { rounds, sliceMs }: Effort) {
-  const rows = targets.map((target) => ({ target, values: [] as number[], us: [] as number[] }));
-  // Time for V8 to optimize the server's code.
-  for (const [, , load] of targets) await load(8 * sliceMs);
-  for (let round = 0; round < rounds; round += 1) {
-    for (const { target, values, us } of round % 2 === 0 ? rows : rows.toReversed()) {
-      const [, { pid }, load] = target;
-      const beforeMs = cpuMsOf(pid);
-      const { requests, perSecond } = await load(2 * sliceMs);
-      values.push(perSecond);
-      us.push((1_000 * (cpuMsOf(pid) - beforeMs)) / requests);
-    }
-  }
-  const measurements = rows.map(({ target: [contender], values, us }): Measurement => {
-    const columns = [{ title: CPU, unit: "µs", value: median(us) }] as const;
-    return { contender, unit: "per second", values, columns };
-  });
-  return { measurements, comparator: targets[0]![0], isInverse: true };
+export function throttlecrabGrpcTarget(server: Peer, concurrency: Concurrency): Target {
+  const call = { port: server.port, path: "/throttlecrab.RateLimiter/Throttle", isAllowed };
+  return {
+    name: THROTTLECRAB,
+    server,
+    request(limit) {
+      const message = encodeFields(Object.values(throttleOf(limit)));
+      return grpcRequest({ ...call, message }, concurrency);
+    },
+  };
+}
+
+export function throttlecrabHttpTarget(server: Peer): Target {
+  return {
+    name: THROTTLECRAB,
+    server,
+    request: (limit) => httpRequest(server.port, "/throttle", throttleOf(limit)),
+  };
+}
+
+/** Returns a request of throttlecrab, with the fields in the order of its gRPC message. */
+function throttleOf({ name, units, seconds }: Limit) {
+  const key = `${name}:${KEY}`;
+  return { key, max_burst: units, count_per_period: units, period: seconds, quantity: 1 };
 }
