@@ -27,7 +27,7 @@ import type { Peer, Server, Service } from "./servers.ts";
 export interface Target {
   readonly name: string;
   readonly server: Server;
-  /** The checks in one request. Default: 1. */
+  /** The checks that the server counts for one request. Default: 1, also for a call with several descriptors. */
   readonly checks?: number;
   /** Returns the request that counts against a limit. */
   request(limit: Limit): Request;
@@ -70,7 +70,6 @@ export function envoyTarget(name: string, server: Peer, further: readonly string
   return {
     name,
     server,
-    checks: 1 + further.length,
     request(limit) {
       const descriptors = [limit.name, ...further].map((key) => {
         const entry = encodeFields([key, KEY]);
