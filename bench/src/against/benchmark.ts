@@ -9,7 +9,7 @@ import { type RunResult, runWorkload } from "../hybrid/run-workload.ts";
 import { MIXED_WORKLOAD } from "../hybrid/workloads.ts";
 import { BURST_METHOD, measureBurst } from "../jobs/measure.ts";
 import { BURST_LIMITS } from "../jobs/workloads.ts";
-import { type Contender, STARTS, startContender } from "../process/contender.ts";
+import { type Contender, STARTS, startContender, verifyContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { describeCheckout, entryPointOf, HERE, NO_SLOWER } from "./checkout.ts";
@@ -289,6 +289,7 @@ async function runStart(
     for (const name of values.keys()) {
       const checkout = name === names.here ? HERE : path;
       const args = [checkout, which, String(keys), ...(port === undefined ? [] : [String(port)])];
+      await verifyContender(name, CONTENDER_FILE, args);
       contenders.push(await startContender(name, CONTENDER_FILE, args));
     }
     for (let round = -2; round < rounds; round += 1) {

@@ -2,14 +2,18 @@
 // of keys, and for Redis its port. Everything else, including the Redis client, comes from this checkout.
 
 import { Redis } from "ioredis";
-import { answerMeasurements } from "../process/answer.ts";
+import { answerMeasurements, type Request } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
+import { chooseLimit, IS_TRIAL } from "../process/trial.ts";
+import { requireAllowed, verifyLimiter, wasAllowed } from "../verify.ts";
 import { importLibrary, patientOptionsOf } from "./checkout.ts";
 
 const CHUNK = 1_024;
+const LIMIT = chooseLimit(1_000_000_000);
 
 const [checkout, algorithm, keyCountText, portText] = process.argv.slice(2);
-const keyCount = Number(keyCountText);
+// A trial needs a single key, which is still unused.
+const keyCount = IS_TRIAL ? 1 : Number(keyCountText);
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
 
 type Library = typeof import("tidegate");
@@ -25,8 +29,8 @@ const client =
 // Never denies, and no key becomes as if unused during the run: the first check takes an hour's refill.
 const limit =
   algorithm === "token-bucket"
-    ? tokenBucket({ capacity: 1_000_000_000, refill: "100/s" })
-    : fixedWindow({ limit: 1_000_000_000, window: "1d" });
+    ? tokenBucket({ capacity: LIMIT, refill: "100/s" })
+    : fixedWindow({ limit: LIMIT, window: "1d" });
 const limiter = createLimiter({
   ...(await storeOption()),
   policies: { api: { limits: [limit], ...patientOptionsOf(checkout!) } },
@@ -38,24 +42,23 @@ async function storeOption(): Promise<{ store?: ReturnType<RedisEntryPoint["redi
   return { store: redisStore({ client, prefix: `against-${process.pid}` }) };
 }
 
-for (let from = 0; from < keyCount; from += CHUNK) {
-  const some = keys.slice(from, from + CHUNK);
-  await Promise.all(some.map((key) => limiter.check({ policy: "api", key, cost: 360_000 })));
+if (!IS_TRIAL) {
+  for (let from = 0; from < keyCount; from += CHUNK) {
+    const some = keys.slice(from, from + CHUNK);
+    await Promise.all(some.map((key) => limiter.check({ policy: "api", key, cost: 360_000 })));
+  }
 }
 
 let position = 0;
 
 async function loop(count: number): Promise<void> {
   let at = position;
-  let allowed = 0;
   for (let index = 0; index < count; index += 1) {
-    const decision = await limiter.check({ policy: "api", key: keys[at]! });
-    if (decision.allowed) allowed += 1;
+    requireAllowed(await limiter.check({ policy: "api", key: keys[at]! }));
     at += 1;
     if (at === keyCount) at = 0;
   }
   position = at;
-  if (allowed !== count) throw new Error(`${algorithm} allowed ${allowed} of ${count}`);
 }
 
 async function measureMemory(sliceMs: number): Promise<number> {
@@ -70,22 +73,19 @@ async function measureMemory(sliceMs: number): Promise<number> {
   return (1_000 * decisions) / elapsedMs;
 }
 
-function measureRedis(concurrency: number, sliceMs: number): Promise<number> {
-  return closedLoop(
-    async (index) => {
-      const { allowed } = await limiter.check({ policy: "api", key: keys[index % keyCount]! });
-      if (!allowed) throw new Error(`${algorithm} was denied`);
-    },
-    concurrency,
-    sliceMs,
-  );
+async function send(index: number): Promise<void> {
+  requireAllowed(await limiter.check({ policy: "api", key: keys[index % keyCount]! }));
 }
 
-answerMeasurements(async ({ sliceMs, concurrency }) => {
+async function measure({ sliceMs, concurrency }: Request): Promise<Record<string, number>> {
   return {
     perSecond:
       client === undefined
         ? await measureMemory(sliceMs as number)
-        : await measureRedis(concurrency as number, sliceMs as number),
+        : await closedLoop(send, concurrency as number, sliceMs as number),
   };
-});
+}
+
+answerMeasurements(measure, () =>
+  verifyLimiter(checkout!, () => wasAllowed(client === undefined ? loop(1) : send(0))),
+);

@@ -8,6 +8,7 @@ import { createLimiter, type LimiterOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { patient } from "tidegate-test-support/patient";
 import { answerMeasurements } from "../process/answer.ts";
+import { requireAllowed } from "../verify.ts";
 import { bytesOf } from "./in-redis.ts";
 import { ALGORITHMS, FLEXIBLE, HELD } from "./subjects.ts";
 
@@ -31,7 +32,7 @@ function createHold(options: Pick<LimiterOptions, "store">): (key: string) => Pr
   }
   const { policies, hold } = [...ALGORITHMS, ...HELD].find((one) => one.name === name)!;
   const limiter = createLimiter({ ...options, policies: patient(policies) });
-  return (key) => hold!(limiter, key);
+  return (key) => hold!(limiter, key).then(requireAllowed);
 }
 
 async function measureMemory(): Promise<number> {

@@ -6,8 +6,10 @@ import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { patient } from "tidegate-test-support/patient";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
-import { answerMeasurements } from "../process/answer.ts";
+import { answerMeasurements, type Request } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
+import { IS_TRIAL } from "../process/trial.ts";
+import { isAllowed, requireAllowed, verifyLimiter } from "../verify.ts";
 import { commandCalls } from "./in-redis.ts";
 import { ALGORITHMS, CALLS } from "./subjects.ts";
 
@@ -26,9 +28,11 @@ const limiter = createLimiter({
     : { store: redisStore({ client, prefix: subject.name.replaceAll(/\W/g, "-") }) }),
 });
 
-for (let from = 0; from < keyCount; from += CHUNK) {
-  const some = keys.slice(from, from + CHUNK);
-  await Promise.all(some.map((key) => subject.hold?.(limiter, key)));
+if (subject.hold && !IS_TRIAL) {
+  for (let from = 0; from < keyCount; from += CHUNK) {
+    const some = keys.slice(from, from + CHUNK);
+    await Promise.all(some.map((key) => subject.hold!(limiter, key).then(requireAllowed)));
+  }
 }
 
 /** Requests `count` keys in turn, one at a time. Returns the number of allowed requests. */
@@ -36,7 +40,7 @@ async function loop(from: number, count: number): Promise<number> {
   let allowed = 0;
   for (let index = 0, at = from; index < count; index += 1) {
     const decision = await subject.ask(limiter, keys[at]!);
-    if (decision.allowed) allowed += 1;
+    if (isAllowed(decision)) allowed += 1;
     at += 1;
     if (at === keyCount) at = 0;
   }
@@ -70,8 +74,7 @@ async function measureRedis(
   await closedLoop(
     async () => {
       decisions += 1;
-      const { allowed } = await subject.ask(limiter, keys[decisions % keyCount]!);
-      if (!allowed) throw new Error(`${name} was denied`);
+      requireAllowed(await subject.ask(limiter, keys[decisions % keyCount]!));
     },
     concurrency,
     sliceMs,
@@ -81,8 +84,12 @@ async function measureRedis(
   return { us, commands: calls / decisions };
 }
 
-answerMeasurements(({ sliceMs, concurrency }) => {
+function measure({ sliceMs, concurrency }: Request): Promise<Record<string, number>> {
   return client === undefined
     ? measureMemory(sliceMs as number)
     : measureRedis(client, concurrency as number, sliceMs as number);
-});
+}
+
+answerMeasurements(measure, () =>
+  verifyLimiter(name!, (key) => subject.ask(limiter, key).then(isAllowed)),
+);

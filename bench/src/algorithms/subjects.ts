@@ -1,5 +1,5 @@
 // The measured calls: each algorithm, and the calls beyond a plain check, the same in memory and in Redis. Nothing is
-// ever denied.
+// denied, except in a trial.
 
 import {
   calendarWindow,
@@ -13,15 +13,17 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { chooseLimit } from "../process/trial.ts";
+import { requireSettled, type Verdict } from "../verify.ts";
 
 /** One row of the tables. */
 export interface Subject {
   readonly name: string;
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   /** The operation: one call, or two that belong together. */
-  ask(limiter: Limiter, key: string): Promise<{ readonly allowed: boolean }>;
+  ask(limiter: Limiter, key: string): Promise<Verdict>;
   /** Puts a key into use for longer than any measurement. */
-  hold?(limiter: Limiter, key: string): Promise<unknown>;
+  hold?(limiter: Limiter, key: string): Promise<Verdict>;
   /** Whether each `hold` adds an entry to the key. */
   readonly hasEntries?: boolean;
 }
@@ -30,11 +32,12 @@ export interface Subject {
 export type Held = Omit<Subject, "ask">;
 
 const MAX = 1_000_000_000;
+const LIMIT = chooseLimit(MAX);
 /** An hour's refill, so that a bucket stays in use for longer than any measurement. */
 const HOUR = 360_000;
-const BUCKET = tokenBucket({ capacity: MAX, refill: "100/s" });
-const SLIDING = slidingWindow({ limit: MAX, window: "1d" });
-const CALENDAR = calendarWindow({ limit: MAX, per: "month" });
+const BUCKET = tokenBucket({ capacity: LIMIT, refill: "100/s" });
+const SLIDING = slidingWindow({ limit: LIMIT, window: "1d" });
+const CALENDAR = calendarWindow({ limit: LIMIT, per: "month" });
 
 export const FLEXIBLE = "rate-limiter-flexible";
 export const OPEN_RESERVATION = "open reservation";
@@ -53,19 +56,19 @@ function checked(name: string, ...limits: readonly Limit[]): Subject {
 /** The algorithms, the token bucket first. */
 export const ALGORITHMS: readonly Subject[] = [
   checked("token bucket", BUCKET),
-  checked("fixed window", fixedWindow({ limit: MAX, window: "1d" })),
+  checked("fixed window", fixedWindow({ limit: LIMIT, window: "1d" })),
   checked("sliding window", SLIDING),
   {
     name: "sliding log",
     policies: {
-      api: { limits: [slidingLog({ limit: 10_000, window: "10s" })] },
+      api: { limits: [slidingLog({ limit: chooseLimit(10_000), window: "10s" })] },
       held: { limits: [slidingLog({ limit: 1_000, window: "1h" })] },
     },
     ask: check,
     hold: (limiter, key) => limiter.check({ policy: "held", key }),
     hasEntries: true,
   },
-  checked("leaky bucket", leakyBucket({ rate: "100/s", queue: MAX - 2 })),
+  checked("leaky bucket", leakyBucket({ rate: "100/s", queue: LIMIT - 2 })),
   checked("calendar window", CALENDAR),
   checked("three limits in one policy", BUCKET, SLIDING, CALENDAR),
 ];
@@ -86,11 +89,13 @@ export const HELD: readonly Held[] = [
   },
 ];
 
-const QUICK_BUCKET = { limits: [tokenBucket({ capacity: 1_000_000, refill: "1000/s" })] };
+const QUICK_BUCKET = {
+  limits: [tokenBucket({ capacity: chooseLimit(1_000_000), refill: "1000/s" })],
+};
 
 /** The budgets of an AI gateway: requests, tokens in and out, and money. */
 const BUDGETS = [
-  tokenBucket({ name: "requests", capacity: 1_000_000, refill: "1000/s" }),
+  tokenBucket({ name: "requests", capacity: chooseLimit(1_000_000), refill: "1000/s" }),
   fixedWindow({ name: "requests-daily", limit: MAX, window: "1d" }),
   tokenBucket({ name: "input", unit: "input", capacity: MAX, refill: "100000/s" }),
   tokenBucket({ name: "output", unit: "output", capacity: MAX, refill: "100000/s" }),
@@ -118,16 +123,17 @@ export const CALLS: readonly Subject[] = [
     policies: { api: QUICK_BUCKET },
     async ask(limiter, key) {
       const reservation = await limiter.reserve({ policy: "api", key, cost: 10 }, { ttl: "5s" });
-      return { allowed: (await limiter.settle(reservation, 4)).settled };
+      return reservation.allowed
+        ? requireSettled(await limiter.settle(reservation, 4))
+        : reservation;
     },
   },
   {
     name: "permit and release",
-    policies: { api: { limits: [concurrency({ limit: 100, ttl: "30s" })] } },
+    policies: { api: { limits: [concurrency({ limit: chooseLimit(100), ttl: "30s" })] } },
     async ask(limiter, key) {
-      return {
-        allowed: (await limiter.settle(await limiter.reserve({ policy: "api", key }))).settled,
-      };
+      const permit = await limiter.reserve({ policy: "api", key });
+      return permit.allowed ? requireSettled(await limiter.settle(permit)) : permit;
     },
   },
   {
@@ -137,7 +143,9 @@ export const CALLS: readonly Subject[] = [
       const cost = { input: 1_200, output: 1_000, microdollars: 830 };
       const reservation = await limiter.reserve({ policy: "api", key, cost }, { ttl: "5s" });
       const used = { input: 1_100, output: 640, microdollars: 510 };
-      return { allowed: (await limiter.settle(reservation, used)).settled };
+      return reservation.allowed
+        ? requireSettled(await limiter.settle(reservation, used))
+        : reservation;
     },
   },
 ];

@@ -5,13 +5,11 @@ import { RateLimiterRedis } from "rate-limiter-flexible";
 import { createLimiter, fixedWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { FLEXIBLE } from "../central/names.ts";
-import { answerMeasurements } from "../process/answer.ts";
+import { answerMeasurements, type Request } from "../process/answer.ts";
+import { type Check, isAllowed, verifyLimiter, wasAllowed } from "../verify.ts";
 
 const [which, port] = process.argv.slice(2);
 const client = new Redis(Number(port));
-
-/** Resolves to whether Redis has allowed the key. */
-type Check = (key: string) => Promise<boolean>;
 
 function withTidegate(): Check {
   const limiter = createLimiter({
@@ -19,27 +17,22 @@ function withTidegate(): Check {
     policies: { push: { limits: [fixedWindow({ limit: 3, window: "1d" })] } },
     telemetry: { onWarning() {} },
   });
-  return (key) =>
-    limiter
-      .check({ policy: "push", key })
-      .then(({ allowed, source }) => allowed && source === "store");
+  return (key) => limiter.check({ policy: "push", key }).then(isAllowed);
 }
 
 function withFlexible(): Check {
   const limiter = new RateLimiterRedis({ storeClient: client, points: 3, duration: 86_400 });
-  return (key) =>
-    limiter.consume(key).then(
-      () => true,
-      () => false,
-    );
+  return (key) => wasAllowed(limiter.consume(key));
 }
 
 const check = which === FLEXIBLE ? withFlexible() : withTidegate();
 
-answerMeasurements(async ({ size }) => {
+async function measure({ size }: Request): Promise<Record<string, number>> {
   await client.flushall();
   const keys = Array.from({ length: size as number }, (_, index) => `user:${index}`);
   const started = performance.now();
   const answers = await Promise.all(keys.map(check));
   return { ms: performance.now() - started, served: answers.filter(Boolean).length };
-});
+}
+
+answerMeasurements(measure, () => verifyLimiter(which!, check));

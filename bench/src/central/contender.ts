@@ -7,26 +7,29 @@ import { calendarWindow, createLimiter, type Limit, slidingWindow, tokenBucket }
 import { redisStore } from "tidegate/redis";
 import { patient } from "tidegate-test-support/patient";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
-import { answerMeasurements } from "../process/answer.ts";
+import { answerMeasurements, type Request } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
+import { chooseLimit, IS_TRIAL } from "../process/trial.ts";
+import { requireAllowed, verifyLimiter, wasAllowed } from "../verify.ts";
 import { BUCKET, FLEXIBLE, PING, SLIDING, TWO_LIMITS, UNION } from "./names.ts";
 
 const [which, keyCountText, ...ports] = process.argv.slice(2);
 const keyCount = Number(keyCountText);
-const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
+// The trial must not use up a key that is timed later.
+const keyKind = IS_TRIAL ? `trial-${process.pid}` : "user";
+const keys = Array.from({ length: keyCount }, (_, index) => `${keyKind}:${1_000_000 + index}`);
 const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
 const servers = addresses.map((address) => new Redis(address));
 const client = servers.length === 1 ? servers[0]! : new Cluster(addresses);
 /** Large enough that nothing is denied. */
-const LIMIT = 1_000_000;
+const LIMIT = chooseLimit(1_000_000);
 const bucket = tokenBucket({ capacity: LIMIT, refill: "10/s" });
 
 function withTidegate(policy: string, limits: readonly Limit[]): Send {
   const policies = patient({ [policy]: { limits } });
   const limiter = createLimiter({ store: redisStore({ client }), policies });
   return async (index) => {
-    const decision = await limiter.check({ policy, key: keys[index % keyCount]! });
-    if (!decision.allowed) throw new Error(`denied: ${JSON.stringify(decision)}`);
+    requireAllowed(await limiter.check({ policy, key: keys[index % keyCount]! }));
   };
 }
 
@@ -52,7 +55,16 @@ async function cpuUsOfServers(): Promise<number> {
   return (await Promise.all(servers.map(cpuUsOf))).reduce((sum, us) => sum + us);
 }
 
-answerMeasurements(async ({ sliceMs, concurrency, perSecond }) => {
+async function trial(): Promise<void> {
+  const hasLimiter = which !== PING;
+  if (hasLimiter) await verifyLimiter(which!, () => wasAllowed(send(0)));
+}
+
+async function measure({
+  sliceMs,
+  concurrency,
+  perSecond,
+}: Request): Promise<Record<string, number>> {
   if (typeof perSecond === "number") {
     return { ...(await openLoop(send, perSecond, sliceMs as number)) };
   }
@@ -65,4 +77,6 @@ answerMeasurements(async ({ sliceMs, concurrency, perSecond }) => {
   const decisions = answered * elapsed;
   const redisUs = ((await cpuUsOfServers()) - cpuBefore) / decisions;
   return { perSecond: answered, redisUs, nodeUs: (own.user + own.system) / decisions };
-});
+}
+
+answerMeasurements(measure, trial);

@@ -1,5 +1,6 @@
 // Processor time and latency of a check from Python and Go, beside `limits` and redis_rate, which call Redis directly.
 // A driver reads lines of a contender's name, the checks in flight and a time in milliseconds. It prints a Slice each.
+// With 0 in flight, it sends one check for the trial instead, and prints whether that was allowed.
 
 import { spawn } from "node:child_process";
 import { join } from "node:path";
@@ -11,8 +12,11 @@ import type { Benchmark, Effort } from "../benchmark.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median, percentile } from "../report/statistics.ts";
+import { TRIAL_LIMIT, verifyLimiter } from "../verify.ts";
 
 const GO_DRIVER = "bench/src/clients/go";
+/** The policies of the service, with their limits an hour. The peers get the same limits. */
+const LIMITS = { api: 100_000, trial: TRIAL_LIMIT };
 
 const CLIENTS = [
   {
@@ -25,6 +29,8 @@ const CLIENTS = [
   { title: "Python's Client", language: "python", prefix: "", peer: "limits", loads: [1] },
   { title: "Go", language: "go", prefix: "", peer: "redis_rate", loads: [32, 4, 1] },
 ] as const;
+
+type Language = "python" | "go";
 
 interface Slice {
   readonly cpuUs: number;
@@ -46,14 +52,14 @@ export const clientsBenchmark: Benchmark = {
     await using cleanup = new AsyncDisposableStack();
     const redis = await startRedis();
     cleanup.defer(() => redis.stop());
-    const limits = [{ algorithm: "token-bucket", capacity: 100_000, refill: "100000/h" }];
-    const service = await startTidegate(
-      JSON.stringify({ store: redis.url, policies: { api: { timeout: "1s", limits } } }),
-    );
+    const policies = { api: createPolicy(LIMITS.api), trial: createPolicy(LIMITS.trial) };
+    const service = await startTidegate(JSON.stringify({ store: redis.url, policies }));
     cleanup.defer(() => service.stop());
     const urls = [`http://127.0.0.1:${service.httpPort}`, redis.url];
     for (const { title, language, prefix, peer, loads } of CLIENTS) {
-      using driver = startDriver(language, urls);
+      await verifyClients(language, [`${prefix}peer`, `${prefix}tidegate`], urls);
+
+      using driver = startDriver(language, urls, "api");
       const ours = { name: `${prefix}tidegate`, servers: [service, redis] };
       const contenders = [
         { title: peer, name: `${prefix}peer`, driver, servers: [redis] },
@@ -66,24 +72,43 @@ export const clientsBenchmark: Benchmark = {
   },
 };
 
-function startDriver(language: "python" | "go", urls: readonly string[]) {
+function createPolicy(perHour: number) {
+  return {
+    timeout: "1s",
+    limits: [{ algorithm: "token-bucket", capacity: perHour, refill: `${perHour}/h` }],
+  };
+}
+
+async function verifyClients(
+  language: Language,
+  names: readonly string[],
+  urls: readonly string[],
+) {
+  using driver = startDriver(language, urls, "trial");
+  for (const name of names) await verifyLimiter(`${name} in ${language}`, () => driver.check(name));
+}
+
+function startDriver(language: Language, urls: readonly string[], policy: keyof typeof LIMITS) {
   const [program, ...args] =
     language === "go"
       ? ["go", "-C", join(HERE, GO_DRIVER), "run", "."]
       : ["python3", "-B", join(import.meta.dirname, "contenders.py")];
   const PYTHONPATH = `${join(HERE, "clients/python/src")}:${process.env.TIDEGATE_BENCH_LIMITS}`;
-  const child = spawn(program!, [...args, ...urls], {
+  const child = spawn(program!, [...args, ...urls, policy, String(LIMITS[policy])], {
     env: { ...process.env, PYTHONPATH },
     stdio: ["pipe", "pipe", "inherit"],
   });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const ask = async (line: string) => {
+    child.stdin.write(`${line}\n`);
+    const { done, value } = await lines.next();
+    if (done) throw new Error(`the driver for ${language} has ended`);
+    return JSON.parse(value);
+  };
   return {
-    async run(name: string, inFlight: number, ms: number): Promise<Slice> {
-      child.stdin.write(`${name} ${inFlight} ${ms}\n`);
-      const { done, value } = await lines.next();
-      if (done) throw new Error(`the driver for ${language} has ended`);
-      return JSON.parse(value);
-    },
+    run: (name: string, inFlight: number, ms: number): Promise<Slice> =>
+      ask(`${name} ${inFlight} ${ms}`),
+    check: (name: string): Promise<boolean> => ask(`${name} 0 0`),
     [Symbol.dispose]: () => void child.stdin.end(),
   };
 }

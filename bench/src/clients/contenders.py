@@ -11,8 +11,8 @@ import limits.aio.storage
 import limits.aio.strategies
 from tidegate_client import AsyncClient, Client
 
-url, redis = sys.argv[1:]
-limit = limits.parse("100000/hour")
+url, redis, policy, per_hour = sys.argv[1:]
+limit = limits.parse(f"{per_hour}/hour")
 peer = limits.strategies.FixedWindowRateLimiter(limits.storage.RedisStorage(redis))
 storage = limits.aio.storage.RedisStorage(f"async+{redis}", implementation="redispy")
 async_peer = limits.aio.strategies.FixedWindowRateLimiter(storage)
@@ -20,10 +20,22 @@ client, async_client = Client(url, timeout=30), AsyncClient(url, timeout=30)
 keys = itertools.cycle(f"user:{number}" for number in range(1000))
 CONTENDERS = {
     "peer": lambda key: peer.hit(limit, key),
-    "tidegate": lambda key: client.check("api", key),
+    "tidegate": lambda key: client.check(policy, key),
     "async-peer": lambda key: async_peer.hit(limit, key),
-    "async-tidegate": lambda key: async_client.check("api", key),
+    "async-tidegate": lambda key: async_client.check(policy, key),
 }
+
+
+def is_allowed(answer):
+    """`limits` returns a bool, and raises its errors. Tidegate's decision must come from the counts in Redis."""
+    if not isinstance(answer, bool) and answer.source not in ("store", "cache"):
+        raise RuntimeError(f"Tidegate answered from the source {answer.source}")
+    return bool(answer)
+
+
+async def check_once(name):
+    answer = CONTENDERS[name](f"trial:python:{name}")
+    return is_allowed(await answer if name.startswith("async") else answer)
 
 
 async def measure(name, in_flight, seconds):
@@ -34,7 +46,7 @@ async def measure(name, in_flight, seconds):
         while (started := time.monotonic()) < end:
             answer = await check(next(keys)) if is_async else check(next(keys))
             latencies.append(time.monotonic() - started)
-            assert answer is True or (answer and answer.source == "store"), f"Redis has not allowed a check of {name}"
+            assert is_allowed(answer), f"Redis has not allowed a check of {name}"
 
     await asyncio.gather(*(work() for _ in range(in_flight)))
     return {"cpuUs": (time.process_time() - before) * 1e6, "latenciesUs": [latency * 1e6 for latency in latencies]}
@@ -43,4 +55,5 @@ async def measure(name, in_flight, seconds):
 with asyncio.Runner() as runner:
     for line in sys.stdin:
         name, in_flight, ms = line.split()
-        print(json.dumps(runner.run(measure(name, int(in_flight), int(ms) / 1000))), flush=True)
+        work = check_once(name) if in_flight == "0" else measure(name, int(in_flight), int(ms) / 1000)
+        print(json.dumps(runner.run(work)), flush=True)

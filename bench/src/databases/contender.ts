@@ -9,8 +9,10 @@ import { createLimiter, type Limit, slidingLog, tokenBucket } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
 import { sqliteStore } from "tidegate/sqlite";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
-import { answerMeasurements } from "../process/answer.ts";
+import { answerMeasurements, type Request } from "../process/answer.ts";
 import { closedLoop, type Send } from "../process/load.ts";
+import { chooseLimit, IS_TRIAL } from "../process/trial.ts";
+import { requireAllowed, verifyLimiter, wasAllowed } from "../verify.ts";
 
 const [name, keyCount, address] = process.argv.slice(2) as [string, string, string];
 const pool = address.startsWith("postgres:") && new pg.Pool({ connectionString: address });
@@ -18,7 +20,7 @@ const policy = `p${process.pid}`;
 const file = join(address, `${policy}.db`);
 const keyOf = (index: number) => `user:${1_000_000 + (index % Number(keyCount))}`;
 /** Large enough that nothing is denied. */
-const LIMIT = 1_000_000_000;
+const LIMIT = chooseLimit(1_000_000_000);
 const WARM_UP_CHECKS = 3_000;
 extendTimeouts();
 
@@ -31,13 +33,15 @@ function withTidegate(limit: Limit): Send {
     policies: patient({ [policy]: { limits: [limit] } }),
   });
   return async (index) => {
-    const decision = await limiter.check({ policy, key: keyOf(index) });
-    if (!decision.allowed) throw new Error(`denied: ${JSON.stringify(decision)}`);
+    requireAllowed(await limiter.check({ policy, key: keyOf(index) }));
   };
 }
 
 /** A soft log stays full, and each check changes it. */
 async function withLog(entries: number): Promise<Send> {
+  // A soft limit never denies, so the trial has a hard one.
+  if (IS_TRIAL) return withTidegate(slidingLog({ limit: LIMIT, window: "1d" }));
+
   const send = withTidegate(slidingLog({ limit: entries, window: "1d", soft: true }));
   for (let count = 0; count < entries; count += 1) await send(0);
   return send;
@@ -79,14 +83,16 @@ async function open(): Promise<Send> {
 }
 
 let sent = 0;
+const send = await open();
 /** Each round goes on with the next key. A round is too short for a slow contender to reach all of them. */
-const opened = open().then(async (send) => {
-  const next = () => send(sent++);
-  // Until each key has its row, and the code is compiled.
+const next = () => send(sent++);
+
+async function measure({ sliceMs, concurrency }: Request): Promise<Record<string, number>> {
+  // Warm up until each key has its row, and the code is compiled.
   const inFlight = keyCount === "1" ? 1 : 64;
   while (sent < Math.max(WARM_UP_CHECKS, Number(keyCount))) await closedLoop(next, inFlight, 100);
-  return next;
-});
-answerMeasurements(async ({ sliceMs, concurrency }) => {
-  return { perSecond: await closedLoop(await opened, concurrency as number, sliceMs as number) };
-});
+
+  return { perSecond: await closedLoop(next, concurrency as number, sliceMs as number) };
+}
+
+answerMeasurements(measure, () => verifyLimiter(name, () => wasAllowed(send(0))));

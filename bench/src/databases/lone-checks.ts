@@ -9,6 +9,7 @@ import { createPool } from "tidegate-test-support/postgres-server";
 import type { Effort } from "../benchmark.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
+import { requireAllowed, TRIAL_LIMIT, verifyLimiter, wasAllowed } from "../verify.ts";
 
 interface Client {
   check(key: string): Promise<unknown>;
@@ -16,6 +17,10 @@ interface Client {
 }
 
 const BUCKET = tokenBucket({ capacity: 100_000, refill: "10/s" });
+const TRIAL_LIMITS = [
+  tokenBucket({ capacity: TRIAL_LIMIT, refill: "10/s" }),
+  fixedWindow({ limit: TRIAL_LIMIT, window: "1d" }),
+];
 const WARM_UP_MS = 1_500;
 const WORKLOADS = [
   { title: "one key", keys: 1 },
@@ -29,13 +34,17 @@ export async function measureLoneChecks(
   url: string,
   { rounds, sliceMs }: Effort,
 ): Promise<Section> {
+  for (const limit of TRIAL_LIMITS)
+    await verify("Tidegate", openTidegate(url, "lone_trial", limit));
+  await verify("rate-limiter-flexible", await openFlexible(url, "lone_trial", TRIAL_LIMIT));
+
   const measurements: Measurement[] = [];
   for (const { title, keys, clients = 1, pauseMs = 0, limit = BUCKET } of WORKLOADS) {
     const table = `lone_${measurements.length}`;
     const [ours, theirs] = [new Side(keys), new Side(keys)];
     for (let count = 0; count < clients; count += 1) {
       ours.clients.push(openTidegate(url, table, limit));
-      theirs.clients.push(await openFlexible(url, table));
+      theirs.clients.push(await openFlexible(url, table, 1e9));
     }
     for (const side of [ours, theirs]) await side.measure(WARM_UP_MS, 0);
     for (let round = 0; round < rounds; round += 1)
@@ -59,6 +68,10 @@ export async function measureLoneChecks(
     valuesTitle: "Tidegate's speed ÷ the other's",
     measurements,
   };
+}
+
+function verify(name: string, client: Client): Promise<void> {
+  return verifyLimiter(name, (key) => wasAllowed(client.check(key))).finally(client.close);
 }
 
 class Side {
@@ -91,18 +104,17 @@ function openTidegate(url: string, table: string, limit: Limit): Client {
   const store = postgresStore({ url, table });
   const limiter = createLimiter({ store, policies: patient({ api: { limits: [limit] } }) });
   const check = async (key: string) => {
-    const decision = await limiter.check({ policy: "api", key });
-    if (!decision.allowed) throw new Error(`denied: ${JSON.stringify(decision)}`);
+    requireAllowed(await limiter.check({ policy: "api", key }));
   };
   return { check, close: () => limiter.close() };
 }
 
-function openFlexible(url: string, tableName: string): Promise<Client> {
+function openFlexible(url: string, tableName: string, points: number): Promise<Client> {
   const storeClient = createPool(url);
   const options = {
     storeClient,
     tableName,
-    points: 1e9,
+    points,
     duration: 3_600,
     clearExpiredByTimeout: false,
   };

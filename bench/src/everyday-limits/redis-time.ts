@@ -91,6 +91,7 @@ class Replay {
 
     const policy = { coordination, limits: QUARTER_HOUR.limits, timeout: "1s" };
     for (let node = 0; node < NODES; node += 1) await replay.#fleet.addNode(redis, policy);
+    await replay.#fleet.verify(coordination);
     await replay.#advanceTo(0);
     return replay;
   }

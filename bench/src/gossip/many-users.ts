@@ -9,6 +9,7 @@ import { BUCKET, TRAFFIC } from "../hybrid/many-users.ts";
 import { count } from "../report/figures.ts";
 import type { Column, Measurement } from "../report/section.ts";
 import { createSchedule } from "../traffic/schedule.ts";
+import { isAllowed, verifyLimiter } from "../verify.ts";
 
 const PER_MS = TRAFFIC.perSecond / 1_000;
 const MEASURED_MS = 2_000;
@@ -80,10 +81,11 @@ async function measure(nodes: number, users: Uint32Array, api: PolicyOptions) {
         policy: "api",
         key: `user:${user}`,
       });
-      sums.allowed += Number(decision!.allowed);
+      sums.allowed += Number(isAllowed(decision!));
     }
   };
   await send(users.subarray(0, -MEASURED_MS * PER_MS));
+  await verifyLimiter("gossip", (key) => isAllowed(limiters[0]!.checkNow({ policy: "api", key })!));
   sums = { bytes: 0, allowed: 0 };
   const before = process.cpuUsage();
   await send(users.subarray(-MEASURED_MS * PER_MS));

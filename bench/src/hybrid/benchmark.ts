@@ -39,9 +39,7 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
   const results = new Map<ContenderName, RunResult>();
   for (const contender of CONTENDERS) {
     const load = { nodes: NODES, perSecond: PER_SECOND, ...(quick ? QUICK : FULL) };
-    const result = await runWorkload({ contender, workload, ...load });
-    if (result.rejection !== undefined) throw new Error(`a check rejected: ${result.rejection}`);
-    results.set(contender, result);
+    results.set(contender, await runWorkload({ contender, workload, ...load }));
   }
   const promise = (contender: string, column: string, atMost: number) => {
     const title = `${workload.title}, ${contender}: ${column}`;

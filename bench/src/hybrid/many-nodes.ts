@@ -6,7 +6,7 @@ import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import type { Benchmark } from "../benchmark.ts";
 import type { Column, Measurement } from "../report/section.ts";
 import { createSchedule } from "../traffic/schedule.ts";
-import { BUCKET, CREDIT, INCR, openIncrNode, TRAFFIC } from "./many-users.ts";
+import { BUCKET, CREDIT, INCR, openIncrNode, TRAFFIC, verifyNode } from "./many-users.ts";
 import { cpuUsOf } from "./redis-use.ts";
 import { VirtualFleet } from "./virtual-fleet.ts";
 
@@ -67,6 +67,7 @@ async function measure(
     await fleet.addNode(redis, { ...CREDIT, minCredit: 5, limits: BUCKET });
   // The nodes count each other first.
   for (let ms = 0; ms < 5_000; ms += WARM_UP_STEP_MS) await fleet.advance(WARM_UP_STEP_MS);
+  await fleet.verify(`hybrid on ${nodes} nodes`);
   const ideal = createLimiter({ clock: fleet.clock, policies: { api: { limits: BUCKET } } });
   const heavyUsers = new Set<number>();
   const sums = { inMemory: 0, degraded: 0, heavy: 0, idealHeavy: 0 };
@@ -108,6 +109,7 @@ async function measure(
 async function measureIncr(redis: RedisServer, nodes: number, users: Uint32Array): Promise<number> {
   const random = createSeededRandom(2);
   const clients = await Promise.all(Array.from({ length: nodes }, () => openIncrNode(redis.url)));
+  await verifyNode(INCR, clients[0]!);
   const check = (user: number) => clients[random.below(nodes)]!.check(requestOf(user));
   const cpuBefore = await cpuUsOf(redis.client);
   for (let ms = 0; ms < INCR_MS; ms += 1)

@@ -4,7 +4,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import {
   createLimiter,
-  type Decision,
   fixedWindow,
   isCounted,
   type PolicyOptions,
@@ -18,6 +17,7 @@ import { count } from "../report/figures.ts";
 import type { Bound, Measurement } from "../report/section.ts";
 import { percentile } from "../report/statistics.ts";
 import { createSchedule } from "../traffic/schedule.ts";
+import { isAllowed, type Verdict, verifyLimiter } from "../verify.ts";
 import { cpuUsOf } from "./redis-use.ts";
 
 const NODES = 5;
@@ -82,11 +82,9 @@ export const manyUsersBenchmark: Benchmark = {
   },
 };
 
-type Answer = Pick<Decision, "allowed" | "source">;
-
 interface BenchNode {
-  checkNow(request: { policy: "api"; key: string }): Answer | undefined;
-  check(request: { policy: "api"; key: string }): Promise<Answer>;
+  checkNow(request: { policy: "api"; key: string }): Verdict | undefined;
+  check(request: { policy: "api"; key: string }): Promise<Verdict>;
   close(): Promise<unknown>;
 }
 
@@ -113,6 +111,13 @@ export async function openIncrNode(url: string): Promise<BenchNode> {
   };
 }
 
+export function verifyNode(name: string, node: BenchNode): Promise<void> {
+  return verifyLimiter(name, async (key) => {
+    const request = { policy: "api", key } as const;
+    return isAllowed(node.checkNow(request) ?? (await node.check(request)));
+  });
+}
+
 async function measure(
   contender: string,
   { warmUpMs, measuredMs }: typeof FULL,
@@ -128,6 +133,8 @@ async function measure(
   });
   const tally = new Tally(keys.length - first);
   try {
+    await verifyNode(contender, nodes[0]!);
+
     let cpuBefore = 0;
     const startMs = performance.now();
     for (const [index, user] of keys.entries()) {
@@ -138,7 +145,7 @@ async function measure(
       const sentMs = performance.now();
       const node = nodes[index % NODES]!;
       const atOnce = node.checkNow(request);
-      const record = (answer: Answer) =>
+      const record = (answer: Verdict) =>
         index >= first && tally.add({ user, isIdeal, sentMs }, answer);
       if (atOnce) record(atOnce);
       else void node.check(request).then(record);
@@ -174,7 +181,7 @@ class Tally {
 
   add(
     { user, isIdeal, sentMs }: { user: number; isIdeal: boolean; sentMs: number },
-    answer: Answer,
+    answer: Verdict,
   ): void {
     this.#latencyMs[this.#answers] = performance.now() - sentMs;
     this.#answers += 1;

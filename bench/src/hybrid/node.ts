@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 import type { Decision } from "tidegate";
 import { importLibrary, patientOptionsOf } from "../against/checkout.ts";
 import { createSchedule, type Schedule } from "../traffic/schedule.ts";
+import { isAllowed } from "../verify.ts";
 import {
   type Message,
   monotonicMs,
@@ -89,12 +90,12 @@ async function run(order: Order): Promise<NodeReport> {
     askedUs[index] = sinceUs;
     latenessMs[index] = Math.max(sinceUs - schedule.dueUs[index]!, 0) / 1_000;
     try {
-      const { allowed, source } = await decider.check({
+      const decision = await decider.check({
         policy: order.policy,
         key: names[schedule.keys[index]!]!,
       });
       latencyMs[index] = performance.now() - askedMs;
-      outcomes[index] = 2 * SOURCES.indexOf(source) + (allowed ? 1 : 0);
+      outcomes[index] = 2 * SOURCES.indexOf(decision.source) + (isAllowed(decision) ? 1 : 0);
     } catch (error) {
       rejection ??= String(error);
     }

@@ -44,7 +44,7 @@ export interface NodeReport {
   readonly latenessMs: Float64Array;
   /** Processor time of the node, including its load generator, in microseconds. */
   readonly cpuUs: number;
-  /** Error of the first rejected call; there should be none. */
+  /** Error of the first rejected call or degraded decision; there should be none. */
   readonly rejection: string | undefined;
 }
 

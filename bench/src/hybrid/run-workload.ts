@@ -5,6 +5,7 @@ import type { Decision } from "tidegate";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { HERE } from "../against/checkout.ts";
 import { allowedByIdeal } from "../traffic/ideal.ts";
+import { TRIAL_LIMIT, verifyTotals } from "../verify.ts";
 import { type Nodes, startNodes } from "./nodes.ts";
 import { type NodeReport, SOURCES } from "./orders.ts";
 import { beginAccount, type RedisUse, secondsOf } from "./redis-use.ts";
@@ -42,11 +43,27 @@ export interface RunResult {
   readonly latencyMs: readonly number[];
   readonly latenessMs: readonly number[];
   readonly bySource: Readonly<Partial<Record<Decision["source"], number>>>;
-  readonly rejection: string | undefined;
+}
+
+/** One node gets about 100 requests for a key with a small limit. */
+const TRIAL = {
+  workload: { title: "trial", keys: 1, zipf: 0, capacity: TRIAL_LIMIT, refillPerSecond: 1 },
+  nodes: 1,
+  perSecond: 500,
+  durationMs: 200,
+  warmUpMs: 200,
+  settleMs: 0,
+};
+
+/** Runs the contender's trial, and then the workload. */
+export async function runWorkload(options: RunOptions): Promise<RunResult> {
+  const { requests, allowed } = await runOnce({ ...options, ...TRIAL });
+  verifyTotals(options.contender, { requests, denied: requests - allowed });
+  return runOnce(options);
 }
 
 /** Starts Redis and the nodes, runs the workload, and stops everything. */
-export async function runWorkload(options: RunOptions): Promise<RunResult> {
+async function runOnce(options: RunOptions): Promise<RunResult> {
   const { contender, workload, durationMs, warmUpMs, settleMs, seed, checkout = HERE } = options;
   const load = { perSecond: options.perSecond };
   const redis = await startRedis();
@@ -84,6 +101,7 @@ function judge(
   let nodeCpuUs = 0;
   let lastUs = 0;
   for (const report of reports) {
+    if (report.rejection !== undefined) throw new Error(`a check failed: ${report.rejection}`);
     report.outcomes.forEach((outcome, index) => {
       const source = SOURCES[outcome >> 1]!;
       bySource[source] = (bySource[source] ?? 0) + 1;
@@ -104,7 +122,6 @@ function judge(
     latencyMs: reports.flatMap(({ latencyMs }) => [...latencyMs]),
     latenessMs: reports.flatMap(({ latenessMs }) => [...latenessMs]),
     bySource,
-    rejection: reports.find(({ rejection }) => rejection !== undefined)?.rejection,
   };
 }
 

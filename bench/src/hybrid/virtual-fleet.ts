@@ -7,6 +7,7 @@ import { redisStore } from "tidegate/redis";
 import { createLoop, VirtualTime } from "tidegate-simulator";
 import { sendTimeAlong } from "tidegate-test-support/manual-redis";
 import type { RedisServer } from "tidegate-test-support/redis-server";
+import { isAllowed, verifyLimiter } from "../verify.ts";
 
 export class VirtualFleet {
   readonly nodes: Limiter[] = [];
@@ -44,6 +45,19 @@ export class VirtualFleet {
       await Promise.allSettled(this.#pending.splice(0));
       await nextTick();
     }
+  }
+
+  /** Runs the trial on the first node. The clock advances meanwhile, because a check may wait for a timer. */
+  async verify(name: string): Promise<void> {
+    const check = (key: string) => this.nodes[0]!.check({ policy: "api", key }).then(isAllowed);
+    const trial = verifyLimiter(name, check);
+
+    let hasEnded = false;
+    void Promise.allSettled([trial]).then(() => {
+      hasEnded = true;
+    });
+    while (!hasEnded) await this.advance(1);
+    await trial;
   }
 
   disconnect(): void {

@@ -9,8 +9,9 @@ import type { Answer, Benchmark } from "../benchmark.ts";
 import { FLEXIBLE } from "../central/names.ts";
 import { barOf, showCost } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
+import { requireAllowed, TRIAL_LIMIT, verifyLimiter, wasAllowed } from "../verify.ts";
 import { type CountedRedis, startCountedRedis } from "./callgrind.ts";
-import { LIMIT, SUBJECTS, type Subject } from "./subjects.ts";
+import { createSubjects, LIMIT } from "./subjects.ts";
 
 const KEYS = Array.from({ length: 64 }, (_, index) => `user:${index}`);
 /** Calls for each key in one measurement. With 5, a result varied by 3 % between runs. */
@@ -29,13 +30,13 @@ export const instructionsBenchmark: Benchmark = {
     // Under valgrind, Redis is about fifty times slower.
     const restoreTimeouts = extendTimeouts();
     try {
-      const peer = new RateLimiterRedis({
-        storeClient: redis.client,
-        points: LIMIT,
-        duration: 600,
+      await runContenders(redis, TRIAL_LIMIT, (name, ask) => {
+        // The first calls load scripts, which may take longer than their timeout.
+        return eventually(() => verifyLimiter(name, (key) => wasAllowed(ask(key))));
       });
-      const measurements = [await measure(FLEXIBLE, redis, (key) => peer.consume(key))];
-      for (const subject of SUBJECTS) measurements.push(await measureSubject(subject, redis));
+      const measurements = await runContenders(redis, LIMIT, (name, ask) =>
+        measure(name, redis, ask),
+      );
       yield {
         title: "Instructions of Redis",
         how:
@@ -53,29 +54,38 @@ export const instructionsBenchmark: Benchmark = {
   answer: ([section]) => [answerInstructions(section!)],
 };
 
-async function measureSubject(subject: Subject, redis: CountedRedis): Promise<Measurement> {
-  const { name, ask = (limiter, key) => limiter.check(key) } = subject;
-  await redis.client.flushall();
-  const limiter = createLimiter({
-    store: redisStore({ client: redis.client }),
-    policies: patient({ api: subject.policy }),
-  });
-  try {
-    return await measure(name, redis, async (key) => {
-      const answer = await ask(limiter, { policy: "api", key });
-      if (answer.source !== "store" || !answer.allowed)
-        throw new Error(`${name}: unexpected answer ${JSON.stringify(answer)}`);
+/** Sends a request, and rejects unless it is allowed. */
+type Ask = (key: string) => Promise<unknown>;
+
+/** Opens each contender in turn on an empty Redis, and passes it to `run`. */
+async function runContenders<Result>(
+  { client }: CountedRedis,
+  limit: number,
+  run: (name: string, ask: Ask) => Promise<Result>,
+): Promise<Result[]> {
+  await client.flushall();
+  const peer = new RateLimiterRedis({ storeClient: client, points: limit, duration: 600 });
+  const results = [await run(FLEXIBLE, (key) => peer.consume(key))];
+
+  for (const subject of createSubjects(limit)) {
+    const { name, policy, ask = (limiter, key) => limiter.check(key) } = subject;
+    await client.flushall();
+    const limiter = createLimiter({
+      store: redisStore({ client }),
+      policies: patient({ api: policy }),
     });
-  } finally {
-    await limiter.close();
+    try {
+      results.push(
+        await run(name, (key) => ask(limiter, { policy: "api", key }).then(requireAllowed)),
+      );
+    } finally {
+      await limiter.close();
+    }
   }
+  return results;
 }
 
-async function measure(
-  contender: string,
-  redis: CountedRedis,
-  ask: (key: string) => Promise<unknown>,
-): Promise<Measurement> {
+async function measure(contender: string, redis: CountedRedis, ask: Ask): Promise<Measurement> {
   const columns: Column[] = [];
   for (const { title, size } of GROUPS) {
     const askAll = async () => {

@@ -3,20 +3,33 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { answerMeasurements } from "../process/answer.ts";
 import { median } from "../report/statistics.ts";
-import { openBottleneck, openTidegate, type Schedule } from "./schedulers.ts";
+import { type Schedule, verifyScheduler } from "../verify.ts";
+import { openBottleneck, openTidegate } from "./schedulers.ts";
 import { BURST, type Order, STEADY } from "./workloads.ts";
 
-answerMeasurements(async (request) => {
-  const { workload, subject, port } = request as Order;
-  const schedule =
-    subject.library === "Tidegate"
-      ? await openTidegate(subject.checkout, subject.limit, port)
-      : await openBottleneck(subject.limit, port);
+answerMeasurements(
+  (request) => measure(request as Order),
+  (request) => trial(request as Order),
+);
+
+function open({ subject, port }: Order): Promise<Schedule> {
+  return subject.library === "Tidegate"
+    ? openTidegate(subject.checkout, subject.limit, port)
+    : openBottleneck(subject.limit, port);
+}
+
+async function trial(order: Order): Promise<void> {
+  const { library, limit } = order.subject;
+  await verifyScheduler(`${library} under ${limit}`, await open(order));
+}
+
+async function measure(order: Order): Promise<Record<string, number>> {
+  const schedule = await open(order);
 
   // The first job loads the scripts into Redis.
   await schedule(async () => {});
-  return workload === "steady" ? runSteady(schedule) : runBurst(schedule);
-});
+  return order.workload === "steady" ? runSteady(schedule) : runBurst(schedule);
+}
 
 async function runSteady(schedule: Schedule): Promise<Record<string, number>> {
   const timeout = sleep(STEADY.timeoutMs);

@@ -2,7 +2,7 @@
 
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { startContender } from "../process/contender.ts";
+import { startContender, verifyContender } from "../process/contender.ts";
 import { count } from "../report/figures.ts";
 import type { Measurement } from "../report/section.ts";
 import { BURST, CAPACITY, type Order, ROUND_TRIP_MS, STEADY, type Subject } from "./workloads.ts";
@@ -58,6 +58,9 @@ async function measureRounds(workload: Order["workload"], subjects: Subjects, ro
     Object.keys(subjects).map((name) => [name, [] as Record<string, number>[]]),
   );
   try {
+    for (const [name, subject] of Object.entries(subjects)) {
+      await verifyContender(name, FILE, [], { workload, subject, port: proxy.port });
+    }
     for (let round = 0; round < rounds; round += 1) {
       for (const [name, subject] of Object.entries(subjects)) {
         results.get(name)!.push(await measureOnce(name, { workload, subject, port: proxy.port }));

@@ -4,11 +4,14 @@ import { createRequire } from "node:module";
 import { Redis } from "ioredis";
 import type { Limit } from "tidegate";
 import { importLibrary, patientOptionsOf } from "../against/checkout.ts";
+import { IS_TRIAL } from "../process/trial.ts";
 import { programOf } from "../service/peers.ts";
+import { requireAllowed, type Schedule } from "../verify.ts";
 import { type BottleneckLimit, CAPACITY, STEADY, type TidegateLimit } from "./workloads.ts";
 
-/** Runs a job as soon as the limit allows it. */
-export type Schedule = (job: () => Promise<void>) => Promise<unknown>;
+/** In a trial, every limit has room for one job, and does not refill in time for a second one. */
+const chooseSize = (timedSize: number) => (IS_TRIAL ? 1 : timedSize);
+const chooseRate = (perSecond: number) => (IS_TRIAL ? "1/m" : `${perSecond}/s`);
 
 type Library = typeof import("tidegate");
 type RedisEntryPoint = typeof import("tidegate/redis");
@@ -24,7 +27,12 @@ export async function openTidegate(
 
   // The client comes from this checkout, because the other one may have no packages installed.
   const client = new Redis({ port, autoResendUnfulfilledCommands: false });
-  const policy = { limits: [createLimit(library, limit)], ...patientOptionsOf(checkout) };
+  // Under "deny", a job would wait through an outage unnoticed. Under "allow", its decision shows the outage.
+  const policy = {
+    limits: [createLimit(library, limit)],
+    ...patientOptionsOf(checkout),
+    onStoreFailure: "allow",
+  } as const;
   const limiter = library.createLimiter({
     store: redisStore({ client, prefix: crypto.randomUUID() }),
     policies: { provider: policy, tenant: policy },
@@ -34,7 +42,7 @@ export async function openTidegate(
   const provider = { policy: "provider", key: "mail" } as const;
   const tenant = { policy: "tenant", key: "acme" } as const;
   const requests = limit === "a list of two buckets" ? [provider, tenant] : provider;
-  return (job) => limiter.schedule(requests, job);
+  return (job) => limiter.schedule(requests, job).then(requireAllowed);
 }
 
 function createLimit(
@@ -43,25 +51,28 @@ function createLimit(
 ): Limit {
   switch (limit) {
     case "the provider's bucket":
-      return tokenBucket({ capacity: STEADY.limitPerSecond, refill: `${STEADY.limitPerSecond}/s` });
+      return tokenBucket({
+        capacity: chooseSize(STEADY.limitPerSecond),
+        refill: chooseRate(STEADY.limitPerSecond),
+      });
     case "a token bucket":
     case "a list of two buckets":
-      return tokenBucket({ capacity: CAPACITY, refill: `${CAPACITY}/s` });
+      return tokenBucket({ capacity: chooseSize(CAPACITY), refill: chooseRate(CAPACITY) });
     case "a leaky bucket":
-      return leakyBucket({ rate: `${CAPACITY}/s`, queue: CAPACITY });
+      return leakyBucket({ rate: chooseRate(CAPACITY), queue: CAPACITY });
     case "permits":
-      return concurrency({ limit: CAPACITY, ttl: "30s" });
+      return concurrency({ limit: chooseSize(CAPACITY), ttl: "30s" });
   }
 }
 
 const BOTTLENECK_OPTIONS: Record<BottleneckLimit, object> = {
   "the provider's reservoir": {
-    reservoir: STEADY.limitPerSecond,
+    reservoir: chooseSize(STEADY.limitPerSecond),
     reservoirRefreshAmount: STEADY.limitPerSecond,
-    reservoirRefreshInterval: 1_000,
+    reservoirRefreshInterval: IS_TRIAL ? 60_000 : 1_000,
   },
-  "a reservoir": { reservoir: CAPACITY },
-  permits: { maxConcurrent: CAPACITY },
+  "a reservoir": { reservoir: chooseSize(CAPACITY) },
+  permits: { maxConcurrent: chooseSize(CAPACITY) },
 };
 
 /** Opens Bottleneck on the Redis at `port`. */

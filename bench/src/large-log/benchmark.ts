@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Benchmark } from "../benchmark.ts";
 import type { Measurement } from "../report/section.ts";
+import { verifyTotals } from "../verify.ts";
 
 const PROGRAM = join(import.meta.dirname, "../../../packages/server/bin/tidegate.js");
 const PLAIN = "a plain loop";
@@ -17,6 +18,8 @@ const CONTENDERS = {
 const PRINT_USAGE =
   "data:text/javascript,process.on('exit', () => console.log(JSON.stringify(process.resourceUsage())))";
 const BATCH_LINES = 10_000;
+/** The number of denied requests in the output. For `recommend`, that is in the first row of its table. */
+const DENIED = /Denied: ([\d,]+)|% \([\d,]+\) .*?% \(([\d,]+)\)/;
 
 function formatLine(index: number): string {
   const [, day, month, year, time] = new Date(Date.UTC(2026, 0) + index * 28.8)
@@ -29,9 +32,21 @@ function formatLine(index: number): string {
   );
 }
 
-function measure(contender: string, args: readonly string[]): Measurement {
+function appendBatch(path: string, from: number): void {
+  appendFileSync(
+    path,
+    Array.from({ length: BATCH_LINES }, (_, index) => formatLine(from + index)).join(""),
+  );
+}
+
+/** Replays a log of `lines` lines. Throws unless the contender allows some of the requests, and denies some. */
+function measure(contender: string, args: readonly string[], lines: number): Measurement {
   const options = ["--conditions=@tidegate/source", "--import", PRINT_USAGE];
   const output = execFileSync(process.execPath, [...options, ...args], { encoding: "utf8" });
+  const [, total, inTable] = DENIED.exec(output) ?? [];
+  const denied = Number((total ?? inTable)?.replaceAll(",", ""));
+  verifyTotals(contender, { requests: lines, denied });
+
   const { userCPUTime, systemCPUTime, maxRSS } = JSON.parse(output.trim().split("\n").at(-1)!);
   return {
     contender,
@@ -49,18 +64,19 @@ export const largeLogBenchmark: Benchmark = {
     const directory = mkdtempSync(join(tmpdir(), "tidegate-log-"));
     const path = join(directory, "access.log");
     try {
-      for (let from = 0; from < lines; from += BATCH_LINES)
-        appendFileSync(
-          path,
-          Array.from({ length: BATCH_LINES }, (_, index) => formatLine(from + index)).join(""),
-        );
+      appendBatch(path, 0);
+      // The first batch serves as the trial.
+      for (const [name, args] of Object.entries(CONTENDERS))
+        measure(name, [...args, path], BATCH_LINES);
+
+      for (let from = BATCH_LINES; from < lines; from += BATCH_LINES) appendBatch(path, from);
       return [
         {
           title: `${lines.toLocaleString("en")} lines of nginx`,
           how: "One process for each row. Of up to 200,000 callers, a few send most requests.",
           valuesTitle: "processor time",
           measurements: Object.entries(CONTENDERS).map(([name, args]) =>
-            measure(name, [...args, path]),
+            measure(name, [...args, path], lines),
           ),
           comparator: PLAIN,
         },

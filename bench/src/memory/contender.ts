@@ -3,12 +3,16 @@
 
 import { RateLimiterMemory } from "rate-limiter-flexible";
 import { createLimiter, tokenBucket } from "tidegate";
-import { answerMeasurements } from "../process/answer.ts";
+import { answerMeasurements, type Request } from "../process/answer.ts";
+import { chooseLimit, IS_TRIAL } from "../process/trial.ts";
+import { isAllowed, isDenial, verifyLimiter } from "../verify.ts";
 import { CHECK, FLEXIBLE, NOW } from "./names.ts";
 
 const [which, keyCountText, outcome] = process.argv.slice(2);
-const keyCount = Number(keyCountText);
+// A trial needs a single key, which is still unused.
+const keyCount = IS_TRIAL ? 1 : Number(keyCountText);
 const denying = outcome === "deny";
+const LIMIT = denying ? 1 : chooseLimit(1_000_000_000);
 
 // Flat and hashed strings, like a key from a request after its first lookup.
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
@@ -19,7 +23,7 @@ const CHUNK = 1_024;
 type Run = (from: number, count: number) => Promise<number> | number;
 
 const run = await createRun();
-await run(0, keyCount);
+if (!IS_TRIAL) await run(0, keyCount);
 let position = 0;
 
 async function createRun(): Promise<Run> {
@@ -29,7 +33,7 @@ async function createRun(): Promise<Run> {
       return createTidegateRun();
     case FLEXIBLE: {
       const limiter = new RateLimiterMemory({
-        points: denying ? 1 : 1_000_000_000,
+        points: LIMIT,
         duration: denying ? 86_400 : 3_600,
       });
       return async function loop(from, count) {
@@ -38,8 +42,8 @@ async function createRun(): Promise<Run> {
           try {
             await limiter.consume(keys[at]!);
             allowed += 1;
-          } catch {
-            // It rejects if denied.
+          } catch (reason) {
+            if (!isDenial(reason)) throw reason;
           }
           at += 1;
           if (at === keyCount) at = 0;
@@ -56,18 +60,18 @@ async function createTidegateRun(): Promise<Run> {
   // Never denies, and no key becomes as if unused during the run: the first check takes an hour's refill.
   const limits = [
     denying
-      ? tokenBucket({ capacity: 1, refill: "1/1d" })
-      : tokenBucket({ capacity: 1_000_000_000, refill: "100/s" }),
+      ? tokenBucket({ capacity: LIMIT, refill: "1/1d" })
+      : tokenBucket({ capacity: LIMIT, refill: "100/s" }),
   ];
   const limiter = createLimiter({ policies: { api: { limits } } });
-  if (!denying) {
+  if (!denying && !IS_TRIAL) {
     for (const key of keys) await limiter.check({ policy: "api", key, cost: 360_000 });
   }
   if (which === NOW) {
     return function loop(from, count) {
       let allowed = 0;
       for (let index = 0, at = from; index < count; index += 1) {
-        if (limiter.checkNow({ policy: "api", key: keys[at]! })!.allowed) allowed += 1;
+        if (isAllowed(limiter.checkNow({ policy: "api", key: keys[at]! })!)) allowed += 1;
         at += 1;
         if (at === keyCount) at = 0;
       }
@@ -78,7 +82,7 @@ async function createTidegateRun(): Promise<Run> {
     let allowed = 0;
     for (let index = 0, at = from; index < count; index += 1) {
       const decision = await limiter.check({ policy: "api", key: keys[at]! });
-      if (decision.allowed) allowed += 1;
+      if (isAllowed(decision)) allowed += 1;
       at += 1;
       if (at === keyCount) at = 0;
     }
@@ -86,7 +90,7 @@ async function createTidegateRun(): Promise<Run> {
   };
 }
 
-answerMeasurements(async ({ sliceMs }) => {
+async function measure({ sliceMs }: Request): Promise<Record<string, number>> {
   const started = performance.now();
   let decisions = 0;
   let allowed = 0;
@@ -100,4 +104,6 @@ answerMeasurements(async ({ sliceMs }) => {
   const expected = denying ? 0 : decisions;
   if (allowed !== expected) throw new Error(`${which} allowed ${allowed} of ${decisions}`);
   return { perSecond: (1_000 * decisions) / elapsedMs };
-});
+}
+
+answerMeasurements(measure, () => verifyLimiter(which!, async () => (await run(0, 1)) === 1));

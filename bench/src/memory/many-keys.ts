@@ -2,6 +2,7 @@
 
 import { createLimiter, manualClock, tokenBucket } from "tidegate";
 import type { Benchmark } from "../benchmark.ts";
+import { isAllowed, verifyLimiter } from "../verify.ts";
 
 /** V8 copies a Map at 2^20 entries. */
 const KEYS = 1_100_000;
@@ -9,8 +10,8 @@ const KEYS = 1_100_000;
 const MAX_BYTES = 2 ** 27;
 const PLAIN = "a plain Map";
 
-/** Each returns a function that adds the key with a number. */
-const CONTENDERS: Record<string, () => (index: number) => unknown> = {
+/** Each returns a function that adds the key with a number. A limiter's function returns whether it allowed that. */
+const CONTENDERS: Record<string, () => (index: number) => boolean> = {
   [PLAIN]() {
     const map = new Map<string, number>();
     return (index) => map.set(`user:${index}`, index).delete(`user:${index - KEYS}`);
@@ -24,7 +25,7 @@ const CONTENDERS: Record<string, () => (index: number) => unknown> = {
       maxBytes: MAX_BYTES,
       telemetry,
     });
-    return (index) => limiter.checkNow({ policy: "api", key: `user:${index}` });
+    return (index) => isAllowed(limiter.checkNow({ policy: "api", key: `user:${index}` })!);
   },
 };
 
@@ -43,6 +44,9 @@ export const manyKeysBenchmark: Benchmark = {
   name: "many-keys",
   page: "many-keys.md",
   async run() {
+    const addInTrial = CONTENDERS.Tidegate!();
+    await verifyLimiter("Tidegate", () => addInTrial(0));
+
     const results = Object.entries(CONTENDERS).map(([contender, create]) => {
       const add = create();
       const growth = longestPauseMs(add, 0, KEYS);

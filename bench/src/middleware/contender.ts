@@ -2,6 +2,7 @@
 
 import { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { setImmediate as nextTick } from "node:timers/promises";
 import fastifyRateLimit from "@fastify/rate-limit";
 import express, { type RequestHandler } from "express";
 import { rateLimit as expressRateLimit } from "express-rate-limit";
@@ -10,10 +11,14 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { rateLimit as forExpress } from "tidegate/express";
 import { rateLimit as forFastify } from "tidegate/fastify";
 import { answerMeasurements } from "../process/answer.ts";
+import { chooseLimit } from "../process/trial.ts";
+import { verifyLimiter } from "../verify.ts";
 
-const LIMIT = 1_000_000;
+const LIMIT = chooseLimit(1_000_000);
 const WINDOW_MS = 60_000;
 const BATCH = 200;
+/** A measurement that takes this long is waiting for a request that the middleware has answered itself. */
+const TIMEOUT_MS = 60_000;
 const SOCKETS = Array.from(
   { length: 1_000 },
   (_, index) => ({ remoteAddress: `10.0.${index >> 8}.${index & 255}` }) as Socket,
@@ -46,6 +51,7 @@ function inExpress(middleware: RequestHandler): Prepare {
   return (req, res) => {
     const request = Object.setPrototypeOf(req, app.request);
     const response = Object.setPrototypeOf(res, app.response);
+    request.res = response;
     return {
       run: () => middleware(request, response, passed),
       hasHeaders: () => hasHeaders(res.getHeaders()),
@@ -80,13 +86,35 @@ const SUBJECTS: Record<string, () => Prepare | Promise<Prepare>> = {
 };
 const prepare = await SUBJECTS[process.argv[2]!]!();
 
+function createRequest(socket: Socket): IncomingMessage {
+  const req = new IncomingMessage(socket);
+  return Object.assign(req, { method: "GET", url: "/", headers: { host: "shop.example" } });
+}
+
+/** Returns true if the middleware passes a request on, and false if it answers with 429. */
+async function check(): Promise<boolean> {
+  const req = createRequest(SOCKETS[0]!);
+  const res = new ServerResponse(req);
+  const waitingBefore = waiting;
+  prepare(req, res).run();
+  // All contenders count in memory, so they are done within a tick.
+  await nextTick();
+
+  if (res.writableEnded && res.statusCode === 429) return false;
+  if (!res.writableEnded && waiting < waitingBefore) return true;
+  throw new Error(`the middleware neither passed nor denied a request (status ${res.statusCode})`);
+}
+
 async function measure(sliceMs: number): Promise<{ us: number }> {
+  const timer = setTimeout(
+    () => batch.reject(new Error("the middleware did not pass a request on")),
+    TIMEOUT_MS,
+  );
   let count = 0;
   let spentMs = 0;
   while (spentMs < sliceMs) {
     const requests = Array.from({ length: BATCH }, (_, index) => {
-      const req = new IncomingMessage(SOCKETS[(count + index) % SOCKETS.length]!);
-      Object.assign(req, { method: "GET", url: "/", headers: { host: "shop.example" } });
+      const req = createRequest(SOCKETS[(count + index) % SOCKETS.length]!);
       return prepare(req, new ServerResponse(req));
     });
     waiting = BATCH;
@@ -96,9 +124,14 @@ async function measure(sliceMs: number): Promise<{ us: number }> {
     await batch.promise;
     spentMs += performance.now() - startMs;
     count += BATCH;
-    if (!requests[0]!.hasHeaders()) throw new Error("the middleware set no headers");
+    if (!requests.every((request) => request.hasHeaders()))
+      throw new Error("the middleware set no headers");
   }
+  clearTimeout(timer);
   return { us: (1_000 * spentMs) / count };
 }
 
-answerMeasurements(({ sliceMs }) => measure(Number(sliceMs)));
+answerMeasurements(
+  ({ sliceMs }) => measure(Number(sliceMs)),
+  () => verifyLimiter(process.argv[2]!, check),
+);

@@ -2,6 +2,7 @@
 // requests one measurement at a time, so they never run at once.
 
 import { type ChildProcess, fork } from "node:child_process";
+import { TRIAL_VARIABLE } from "./trial.ts";
 
 /** Two processes of the same code differ by up to a tenth, in heap layout and compilation. So start each this often. */
 export const STARTS = 3;
@@ -25,8 +26,10 @@ export async function startContender(
   name: string,
   file: URL,
   args: readonly string[],
+  env = process.env,
 ): Promise<Contender> {
   const child = fork(file, [...args], {
+    env,
     execArgv: ["--conditions=@tidegate/source", "--expose-gc"],
   });
   await answerOf(child, "ready");
@@ -46,6 +49,20 @@ export async function startContender(
   };
 }
 
+/** Runs the trial of `file` in a process of its own. Throws if the contender fails it, or has none. */
+export async function verifyContender(
+  name: string,
+  file: URL,
+  args: readonly string[],
+  request: Readonly<Record<string, unknown>> = {},
+): Promise<void> {
+  const contender = await startContender(name, file, args, {
+    ...process.env,
+    [TRIAL_VARIABLE]: "1",
+  });
+  await contender.measure(request).finally(contender.stop);
+}
+
 /** Measures all contenders in turn, `rounds` times. Returns their results in the order of the contenders. */
 async function interleave(
   contenders: readonly Contender[],
@@ -62,8 +79,8 @@ async function interleave(
 }
 
 /**
- * Starts `file` once for each name, which is its first argument. Measures all in turn, after a warm-up, and stops them.
- * Returns their results in the order of the names.
+ * Starts `file` once for each name, which is its first argument. Measures all in turn, after a trial and a warm-up, and
+ * stops them. Returns their results in the order of the names.
  */
 export async function measureInTurn(options: {
   readonly file: URL;
@@ -74,6 +91,8 @@ export async function measureInTurn(options: {
   readonly request: Readonly<Record<string, unknown>>;
 }): Promise<Record<string, number>[][]> {
   const { file, names, args, rounds, warmUpRounds = 2, request } = options;
+  for (const name of names) await verifyContender(name, file, [name, ...args]);
+
   const contenders: Contender[] = [];
   try {
     for (const name of names) contenders.push(await startContender(name, file, [name, ...args]));

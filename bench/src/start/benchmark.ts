@@ -8,6 +8,7 @@ import type { Benchmark } from "../benchmark.ts";
 import { unpackService } from "../process/packed-service.ts";
 import { barsOf, show } from "../report/figures.ts";
 import { ratio } from "../report/section.ts";
+import { isAllowed, type Verdict, verifyLimiter } from "../verify.ts";
 
 const SERVE = "tidegate serve from its package, until it is ready";
 const UNCACHED = "tidegate serve without a compile cache";
@@ -23,6 +24,19 @@ async function timeStart(command?: string): Promise<number> {
   return service.readyMs;
 }
 
+async function verifyService(name: string, command?: string): Promise<void> {
+  const service = await startTidegate(CONFIGURATION, 2, command);
+  const check = async (key: string) => {
+    const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/check`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ policy: "api", key }),
+    });
+    return isAllowed((await response.json()) as Verdict);
+  };
+  await verifyLimiter(name, check).finally(service.stop);
+}
+
 export const startBenchmark: Benchmark = {
   name: "start",
   async *run({ rounds }) {
@@ -34,6 +48,8 @@ export const startBenchmark: Benchmark = {
       [BARE]: [],
     };
     try {
+      await verifyService(SERVE, command);
+      await verifyService(SOURCES);
       await timeStart(command);
       for (let round = 0; round < rounds; round += 1) {
         times[SERVE]!.push(await timeStart(command));

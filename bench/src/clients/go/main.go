@@ -38,11 +38,15 @@ func main() {
 	defer cancel()
 	client := must(tidegate.New(tidegate.Options{URLs: os.Args[1:2], Timeout: 30 * time.Second}))
 	peer := redis_rate.NewLimiter(redis.NewClient(must(redis.ParseURL(os.Args[2]))))
+	policy, limit := os.Args[3], redis_rate.PerHour(must(strconv.Atoi(os.Args[4])))
 	contenders := map[string]func(key string) bool{
-		"peer": func(key string) bool { return must(peer.Allow(ctx, key, redis_rate.PerHour(100_000))).Allowed == 1 },
+		"peer": func(key string) bool { return must(peer.Allow(ctx, key, limit)).Allowed == 1 },
 		"tidegate": func(key string) bool {
-			decision := must(client.Check(ctx, tidegate.Request{Policy: "api", Key: key}))
-			return decision.Allowed && decision.Source == "store"
+			decision := must(client.Check(ctx, tidegate.Request{Policy: policy, Key: key}))
+			if decision.Source != "store" && decision.Source != "cache" {
+				log.Fatal("Tidegate answered from the source ", decision.Source)
+			}
+			return decision.Allowed
 		},
 	}
 	for {
@@ -50,6 +54,10 @@ func main() {
 		var inFlight, ms int
 		if _, err := fmt.Scan(&name, &inFlight, &ms); err != nil {
 			return
+		}
+		if inFlight == 0 {
+			fmt.Println(contenders[name]("trial:go:" + name))
+			continue
 		}
 		var count atomic.Int64
 		var group sync.WaitGroup
