@@ -18,8 +18,8 @@ const CONTENDERS = {
 const PRINT_USAGE =
   "data:text/javascript,process.on('exit', () => console.log(JSON.stringify(process.resourceUsage())))";
 const BATCH_LINES = 10_000;
-/** The number of denied requests in the output. For `recommend`, that is in the first row of its table. */
-const DENIED = /Denied: ([\d,]+)|% \([\d,]+\) .*?% \(([\d,]+)\)/;
+/** The number of denied requests in the output. `recommend` has it in the row of its table that starts with ">". */
+const DENIED = /Denied: ([\d,]+)|^> .*?\).*?\(([\d,]+)\)/m;
 
 function formatLine(index: number): string {
   const [, day, month, year, time] = new Date(Date.UTC(2026, 0) + index * 28.8)
