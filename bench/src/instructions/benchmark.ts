@@ -5,6 +5,7 @@ import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { FLEXIBLE } from "../central/names.ts";
 import { barOf, showCost } from "../report/figures.ts";
@@ -26,14 +27,12 @@ const GROUPS = [
 export const instructionsBenchmark: Benchmark = {
   name: "instructions",
   async *run() {
+    await verifyContenders();
+
     const redis = await startCountedRedis();
     // Under valgrind, Redis is about fifty times slower.
     const restoreTimeouts = extendTimeouts();
     try {
-      await runContenders(redis, TRIAL_LIMIT, (name, ask) => {
-        // The first calls load scripts, which may take longer than their timeout.
-        return eventually(() => verifyLimiter(name, (key) => wasAllowed(ask(key))));
-      });
       const measurements = await runContenders(redis, LIMIT, (name, ask) =>
         measure(name, redis, ask),
       );
@@ -54,12 +53,20 @@ export const instructionsBenchmark: Benchmark = {
   answer: ([section]) => [answerInstructions(section!)],
 };
 
+/** The trials have a Redis of their own, so that they cannot change the counted instructions. */
+async function verifyContenders(): Promise<void> {
+  const redis = await startRedis();
+  await runContenders(redis, TRIAL_LIMIT, (name, ask) => {
+    return verifyLimiter(name, (key) => wasAllowed(ask(key)));
+  }).finally(() => redis.stop());
+}
+
 /** Sends a request, and rejects unless it is allowed. */
 type Ask = (key: string) => Promise<unknown>;
 
 /** Opens each contender in turn on an empty Redis, and passes it to `run`. */
 async function runContenders<Result>(
-  { client }: CountedRedis,
+  { client }: RedisServer,
   limit: number,
   run: (name: string, ask: Ask) => Promise<Result>,
 ): Promise<Result[]> {
