@@ -135,6 +135,6 @@ async function readTotals({ adminPort }: TidegateProcess) {
 export async function measureStart(checkout: string): Promise<number> {
   const service = await startServiceOf(checkout, POLICIES, 2);
   // Not stop(): a killed process writes no compile cache.
-  await service.drain();
+  await verify(checkLimitTarget(asService(service))).finally(service.drain);
   return service.readyMs;
 }
