@@ -29,9 +29,9 @@ export class GrpcResponse {
     return !this.#hasEnded && !this.#stream.closed && !this.#stream.destroyed;
   }
 
-  /** Whether the response is complete, but has not left yet. */
+  /** Whether the response is over, but Node still has the stream, because its last frames have not left. */
   get isFlushing(): boolean {
-    return this.#hasEnded && !this.#stream.closed && !this.#stream.destroyed;
+    return !this.isOpen && !this.#stream.destroyed;
   }
 
   /** Memory of the messages that wait for the client's window, or for the socket. */
