@@ -1,5 +1,8 @@
 // A gRPC client for CheckLimit on plain HTTP/2. At the rate of the load test, @grpc/grpc-js can fill a core, and the
 // test would then measure its queue.
+//
+// Use a gRPC library in an application. This client never reconnects, so it fails once the service closes its
+// connection, after about five minutes.
 
 import { once } from "node:events";
 import { connect } from "node:http2";

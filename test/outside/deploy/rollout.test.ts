@@ -139,8 +139,8 @@ describe("pods under load", { tags: "release" }, () => {
 
       let calls = await watchCalls(context, cluster);
       await cluster.scale(6);
-      // Connections take time to reach the new pods, so only the last round is checked.
-      for (let seconds = 0; seconds < 180; seconds += 30) {
+      // A gRPC connection lasts up to six minutes, so only the round after those is checked.
+      for (let seconds = 0; seconds <= 360; seconds += 30) {
         await fetch(quota.url);
         calls = await watchCalls(context, cluster);
       }

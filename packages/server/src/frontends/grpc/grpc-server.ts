@@ -9,6 +9,12 @@ import { createHealthService } from "./health.ts";
 import { createRateLimiterService } from "./rate-limiter-service.ts";
 import { createReflectionMethods } from "./reflection.ts";
 
+/**
+ * Longer than for HTTP, because a close refuses the calls that cross it, and some gateways do not retry them. Still
+ * short enough for a new node to get its share of the load within minutes.
+ */
+const MAX_CONNECTION_AGE_MS = 300_000;
+
 /** @throws ListenError if the port is not available. */
 export function startGrpcServer(
   context: FrontendContext,
@@ -32,6 +38,10 @@ export function startGrpcServer(
   return startHttp2Server(
     {
       ...context,
+      access: {
+        needsNoToken: (socket) => access.needsNoToken(socket),
+        maxAgeMs: MAX_CONNECTION_AGE_MS,
+      },
       methods,
       authenticate({ socket, headers }) {
         try {
