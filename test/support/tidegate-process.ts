@@ -73,7 +73,16 @@ export function restartTidegate(
   httpPort: number,
   command: readonly string[] = [TIDEGATE_COMMAND],
 ): Promise<TidegateProcess> {
-  return startOnce(yaml, DEFAULT_POLL_MS, [...command, "serve"], httpPort);
+  return startOnce(yaml, DEFAULT_POLL_MS, [...command, "serve"], { httpPort });
+}
+
+/** Stops a service gracefully, and starts another on the same HTTP and gRPC ports. */
+export async function replaceTidegate(
+  service: TidegateProcess,
+  yaml: string,
+): Promise<TidegateProcess> {
+  await service.drain();
+  return startOnce(yaml, DEFAULT_POLL_MS, [TIDEGATE_COMMAND, "serve"], service);
 }
 
 /** Starts `tidegate dashboard`, which opens only the admin port. */
@@ -88,14 +97,14 @@ async function startOnce(
   yaml: string,
   pollMs: number,
   command: readonly string[],
-  port?: number,
+  ports: { httpPort?: number; grpcPort?: number } = {},
 ): Promise<TidegateProcess> {
   const directory = mkdtempSync(join(tmpdir(), "tidegate-service-"));
   const file = join(directory, "tidegate.yaml");
   writeFileSync(file, yaml);
 
-  const httpPort = port ?? (await freePort());
-  const grpcPort = await freePort();
+  const httpPort = ports.httpPort ?? (await freePort());
+  const grpcPort = ports.grpcPort ?? (await freePort());
   const adminPort = await freePort();
 
   const startedMs = performance.now();

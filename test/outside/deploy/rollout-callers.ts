@@ -15,7 +15,8 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { TestContext } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import type { Driver, Fields } from "../clients/drivers.ts";
-import { startEnvoy, typed } from "../proxies/envoy-process.ts";
+import { readEnvoyPage } from "../proxies/envoy-page.ts";
+import { startEnvoy } from "../proxies/envoy-process.ts";
 import { HEADLESS, type ReplayedCluster } from "./replayed-cluster.ts";
 
 // Without it, grpc-js ignores the DNS server in its target. It reads the variable when it is loaded.
@@ -74,22 +75,15 @@ export async function tidegateClient(cluster: ReplayedCluster, driver: Driver): 
   return async (key) => isAllowed(await driver.ask("check", { policy: driver.name, key }));
 }
 
-/** The rate limit filter, through the Service. It never retries, and answers 500 if a call fails. */
+/** The rate limit filter with the retries of docs/envoy.md, through the Service. It answers 500 if a call fails. */
 export async function envoy(context: TestContext, cluster: ReplayedCluster): Promise<Caller> {
-  const typed_config = {
-    ...typed("filters.http.ratelimit.v3.RateLimit"),
-    domain: "edge",
-    timeout: `${TIMEOUT_MS / 1_000}s`,
-    failure_mode_deny: true,
-    rate_limit_service: {
-      transport_api_version: "V3",
-      grpc_service: { envoy_grpc: { cluster_name: "tidegate" } },
-    },
-  };
+  const { filter, tidegate } = readEnvoyPage();
+  const typed_config = { ...filter.typed_config, failure_mode_deny: true };
 
   const actions = [{ request_headers: { header_name: "key", descriptor_key: "key" } }];
   const { url, stop } = await startEnvoy({
     grpcPorts: [await cluster.openService(8081)],
+    cluster: { circuit_breakers: tidegate.circuit_breakers },
     filters: [{ name: "limit", typed_config }],
     routes: [{ match: { prefix: "/" }, route: { cluster: "app", rate_limits: [{ actions }] } }],
   });

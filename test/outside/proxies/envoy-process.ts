@@ -85,11 +85,11 @@ export function spawnEnvoy(yaml: string): () => Promise<void> {
   return kill;
 }
 
-const loopbackAddress = (port: number) => ({
+export const loopbackAddress = (port: number) => ({
   address: { socket_address: { address: "127.0.0.1", port_value: port } },
 });
 
-const clusterOf = (name: string, ports: readonly number[]) => ({
+export const clusterOf = (name: string, ports: readonly number[]) => ({
   name,
   load_assignment: {
     cluster_name: name,

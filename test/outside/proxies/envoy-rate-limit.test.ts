@@ -25,11 +25,9 @@ import {
   startRatelimit,
 } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { writeFiles } from "../../../packages/server/test/frontends/envoy/support.ts";
+import { envoyPageBlock as block } from "./envoy-page.ts";
 import { type EnvoyProcess, spawnEnvoy, startEnvoy, typed } from "./envoy-process.ts";
 
-/** Returns the code block of docs/envoy.md that begins with this text. */
-const block = (start: string) =>
-  codeBlocks("docs/envoy.md").find(({ code }) => code.startsWith(start))!.code;
 const FILTER = "envoy.filters.http.ratelimit";
 
 const CONFIGURATION = `
