@@ -1,6 +1,8 @@
 // A call that crosses the close of its gRPC connection is refused, and the client must send it again. These tests close
 // connections under load, for their age and in a rolling restart, and compare the client's answers with the count in
-// Redis. Each test notes its figures, which `--reporter=verbose` shows. The table in docs/api.md comes from them.
+// Redis. Envoy has the configuration of docs/envoy.md.
+//
+// Each test notes its figures, which `--reporter=verbose` shows. The table in docs/api.md comes from them.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";

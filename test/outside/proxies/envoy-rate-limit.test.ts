@@ -1,7 +1,7 @@
 // A real Envoy with its rate limit filter, and Tidegate as the filter's service. For each request, Envoy turns the
 // headers x-user and x-team into descriptors, and Tidegate charges the policy of each: a user has 3 units, and a team
 // 5. The path selects a route with another cost or rule. Most tests compare texts such as "200 2, 429 0": the status of
-// each response and the units that remain, or "-" if Envoy names none.
+// each response and the units that remain, or "-" if Envoy names none. Some tests run the blocks of docs/envoy.md.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
