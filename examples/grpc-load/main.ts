@@ -1,4 +1,4 @@
-// A load test of the service over gRPC. One client in Node is slower than the service: see docs/benchmarks.md.
+// A load test of the service over gRPC. For its peak rate, see docs/benchmarks.md.
 
 import cluster from "node:cluster";
 import { once } from "node:events";

@@ -131,8 +131,8 @@ async function runGrpc(path: string, names: Names, effort: Effort): Promise<Sect
   return {
     title: "Against another checkout: unary gRPC, in memory",
     how:
-      "h2load repeats one call, 32 at once on each of 4 connections. The figures are decisions per second of the service's " +
-      "processor time, so that a slow load generator hides no difference.",
+      "h2load repeats one call, 32 at once on each of 4 connections. The figures are decisions per second of " +
+      "the service's processor time, so that a slow load generator hides no difference.",
     measurements: subjects.map(({ contender, values }) => ({
       contender,
       unit: "per second",

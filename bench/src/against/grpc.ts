@@ -17,7 +17,8 @@ const MANY_KEYS_FILE = new URL("./many-keys-load.ts", import.meta.url);
 const CONCURRENCY = { connections: 4, streams: 32 };
 const TOKEN = `tg_${"x".repeat(32)}`;
 const POLICIES = policiesWith(tokenBucketOf(AMPLE));
-const CALLER = `{ tokenHash: "sha256:${hash("sha256", TOKEN)}", permissions: check, policies: [${AMPLE.name}, ${SCARCE.name}] }`;
+const TOKEN_HASH = `sha256:${hash("sha256", TOKEN)}`;
+const CALLER = `{ tokenHash: "${TOKEN_HASH}", permissions: check, policies: [${AMPLE.name}, ${SCARCE.name}] }`;
 const ACCESS = `access: { callers: { bench: ${CALLER} } }\n`;
 const WARM_UP_MS = 3_000;
 

@@ -12,7 +12,7 @@ import { startContender } from "../process/contender.ts";
 const EXPRESS_FILE = new URL("./express.ts", import.meta.url);
 const KEYS = Array.from({ length: 1_000 }, (_, index) => `user:${1_000_000 + index}`);
 
-/** Sends a request for the key with this index, and returns whether it was allowed. @throws if the answer is an error. */
+/** Sends a request for the key with this index, and returns whether it was allowed. Throws on an error. */
 type Check = (index: number) => Promise<boolean>;
 
 /** The token bucket of each key. */

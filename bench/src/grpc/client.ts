@@ -1,5 +1,5 @@
-// A gRPC client on node:http2, for the two jobs that h2load and ghz cannot do. h2load neither reads an answer nor varies
-// its message, and ghz is too slow to keep a service busy.
+// A gRPC client on node:http2, for the two jobs that h2load and ghz cannot do. h2load neither reads an answer nor
+// varies its message, and ghz is too slow to keep a service busy.
 
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from "node:http2";
 import { framed, PREFIX_BYTES } from "./messages.ts";

@@ -34,7 +34,7 @@ export function peerVersions(): string[] {
   });
 }
 
-/** Returns a command that runs on the core of the servers from its start, so that it starts the threads for one core. */
+/** Returns a command that runs on the core of the servers from its start, so that it has the threads for one core. */
 export function onServerCore(command: readonly string[]): string[] {
   return ["taskset", "-c", cores().server, ...command];
 }

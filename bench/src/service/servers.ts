@@ -29,7 +29,7 @@ export interface Peer extends Server {
   readonly port: number;
 }
 
-/** Returns the configuration of Tidegate's service. Each limit has a policy, an endpoint and a descriptor of its name. */
+/** Returns our service's configuration. Each limit has a policy, an endpoint and a descriptor of its name. */
 export function configurationOf(redis?: RedisServer): string {
   const limits = [AMPLE, SCARCE, { ...AMPLE, name: "second" }, { ...AMPLE, name: "third" }];
   // With the default timeout, a moment in which the machine is busy would look like an outage of Redis.
