@@ -5,6 +5,7 @@
 import type { PolicyOptions } from "tidegate";
 import { STEPS, type Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
+import { KeyValueStore } from "../../packages/tidegate/src/stores/key-value/key-value-store.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
 import { LockHolders } from "../../packages/tidegate/src/stores/sql/lock-holders.ts";
 import { SqlStore } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
@@ -36,7 +37,13 @@ export function patiently(options: PolicyOptions): PolicyOptions {
  * process. `beforeAll(extendTimeouts)` does both.
  */
 export function extendTimeouts(): () => void {
-  const restorers = [extendTimers(), extendScriptRetries(), extendRowWaits(), extendLockHolding()];
+  const restorers = [
+    extendTimers(),
+    extendScriptRetries(),
+    extendRowWaits(SqlStore.prototype),
+    extendRowWaits(KeyValueStore.prototype),
+    extendLockHolding(),
+  ];
   return () => {
     for (const restore of restorers) restore();
   };
@@ -70,11 +77,11 @@ function extendScriptRetries() {
   return () => Object.assign(ScriptCalls.prototype, { throwIfTimedOut });
 }
 
-/** Extends the time for which an SQL call may wait for a locked row. */
-function extendRowWaits() {
-  const { patienceMs } = SqlStore.prototype;
-  SqlStore.prototype.patienceMs = (call) => extend(patienceMs(call));
-  return () => Object.assign(SqlStore.prototype, { patienceMs });
+/** Extends the time for which a call may wait in a store on a database, as for a locked row. */
+function extendRowWaits(prototype: SqlStore | KeyValueStore) {
+  const { patienceMs } = prototype;
+  prototype.patienceMs = (call) => extend(patienceMs(call));
+  return () => Object.assign(prototype, { patienceMs });
 }
 
 /** Slows the clock by which the holder of a row counts as stuck. */

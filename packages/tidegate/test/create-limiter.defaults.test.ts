@@ -6,9 +6,11 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { Redis } from "ioredis";
 import { createLimiter, fixedWindow, type Store } from "tidegate";
+import { keyValueStore } from "tidegate/key-value";
 import { postgresStore } from "tidegate/postgres";
 import { redisStore } from "tidegate/redis";
 import { sqliteStore } from "tidegate/sqlite";
+import { createMapDatabase } from "tidegate-test-support/map-database";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
 
@@ -18,6 +20,7 @@ const limits = [fixedWindow({ limit: 5, window: "36500d" })];
 const STORES: Record<string, () => Store> = {
   Redis: () => redisStore({ url: "redis://127.0.0.1:1" }),
   PostgreSQL: () => postgresStore({ url: "postgres://127.0.0.1:1/limits" }),
+  keyValueStore: () => keyValueStore(createMapDatabase()),
   SQLite: () => sqliteStore({ directory: temporaryFolder("defaults") }),
 };
 

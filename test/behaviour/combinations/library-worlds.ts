@@ -5,10 +5,14 @@
 import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
 import { wrapStore } from "tidegate/internal";
+import type { KeyValueDatabase } from "tidegate/key-value";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { createMapDatabase } from "tidegate-test-support/map-database";
 import type { RedisServer } from "tidegate-test-support/redis-server";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
 import { addNodeList, asShared, type TestStore } from "tidegate-test-support/stores";
+import { withSteady } from "../../../packages/tidegate/src/runtime/steady-clock.ts";
+import { KeyValueStore } from "../../../packages/tidegate/src/stores/key-value/key-value-store.ts";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -110,6 +114,31 @@ export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
     // A call in the background waits for the end of a tick in the limiter, and for the next one in the store.
     await passTicks(3);
   }
+}
+
+/** The store on a database with compare-and-set. Each key has a value of its own, as it has a slot in a Cluster. */
+export async function inKeyValue(clock: ManualClock): Promise<Backend> {
+  const database = createMapDatabase();
+  let writes = 0;
+  const adapter: KeyValueDatabase = {
+    get: database.get,
+    compareAndSet(key, change) {
+      const hasCounts = !/\t(ping|nodes:\d+)\t/.test(change.value);
+      if (hasCounts) writes += 1;
+      return database.compareAndSet(key, change);
+    },
+  };
+  const remote = new KeyValueStore(adapter, { clock: withSteady(clock), maxValueBytes: 60_000 });
+
+  async function idle() {
+    let callsBefore: number;
+    do {
+      callsBefore = database.counts.reads + database.counts.writes;
+      await passTicks(3);
+      await remote.untilIdle();
+    } while (database.counts.reads + database.counts.writes !== callsBefore);
+  }
+  return { store: asShared(remote), idle, countWrites: async () => writes };
 }
 
 /** The store on rows, which decides by the manual clock. */

@@ -74,8 +74,9 @@ export async function sendAsk(session: Session, ask: CheckOrReserve) {
 function applyToModel(session: Session, ask: CheckOrReserve, answer: Answer & Partial<Held>) {
   const { model } = session;
   const { requests } = ask;
-  const goesSlotBySlot = session.kind.hasSlots && ask.id === undefined;
-  const asked = goesSlotBySlot ? askedAcrossSlots(model, requests) : requests;
+  const { slotOf } = session.kind;
+  const goesSlotBySlot = slotOf !== undefined && ask.id === undefined;
+  const asked = goesSlotBySlot ? askedAcrossSlots(model, requests, slotOf) : requests;
   const options =
     ask.kind === "reserve"
       ? { ttlMs: RESERVATION_TTL_MS, holdsPermits: true }
@@ -144,6 +145,12 @@ export async function runSchedule(
 
   // Judge a denial, unless a queue has caused it: a turn there is always later than `maxWait`.
   if (result.allowed || unitsAhead(model, requests) > 0) return;
-  const goesSlotBySlot = kind.hasSlots && !retry;
-  take(model, goesSlotBySlot ? askedAcrossSlots(model, requests) : requests, result, options);
+  const { slotOf } = kind;
+  const goesSlotBySlot = slotOf !== undefined && !retry;
+  take(
+    model,
+    goesSlotBySlot ? askedAcrossSlots(model, requests, slotOf) : requests,
+    result,
+    options,
+  );
 }

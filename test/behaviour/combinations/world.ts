@@ -41,12 +41,19 @@ export interface World {
   close(): Promise<void>;
 }
 
+export type SlotOf = (request: { readonly policy: string; readonly key: string }) => string;
+
+/** As in a Redis Cluster, or in Durable Objects. */
+export const slotByKey: SlotOf = ({ key }) => key;
+/** As in keyValueStore(). */
+export const slotByPolicyAndKey: SlotOf = ({ policy, key }) => `${policy}:${key}`;
+
 export interface WorldKind {
   readonly coordination: CoordinationName;
   readonly nodes: number;
   /** Whether `schedule` can wait on the world's clock. */
   readonly canWait: boolean;
-  /** Whether each key has a slot of its own. */
-  readonly hasSlots?: boolean;
+  /** Set if the store splits a list. Requests with the same result share a slot, which decides them as one. */
+  readonly slotOf?: SlotOf | undefined;
   open(policies: Policies, seed: number): Promise<World>;
 }

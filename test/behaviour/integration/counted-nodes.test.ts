@@ -1,4 +1,4 @@
-// The count of nodes, in Redis and in SQLite. Under `onStoreFailure: "share"`, each node allows its share of a limit
+// The count of nodes, in Redis and in databases. Under `onStoreFailure: "share"`, each node allows its share of a limit
 // while the store is down, so it must know how many nodes have that policy. Each node therefore announces its roster to
 // the store: the names of its policies that divide a limit, such as "a:b:c".
 
@@ -12,9 +12,11 @@ import {
   type Warning,
 } from "tidegate";
 import { createSystemClock } from "tidegate/internal";
+import { keyValueStore } from "tidegate/key-value";
 import { redisStore } from "tidegate/redis";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
+import { createMapDatabase } from "tidegate-test-support/map-database";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
@@ -30,6 +32,7 @@ const STORES = {
     t.onTestFinished(redis.stop);
     return redisStore({ url: redis.url });
   },
+  keyValueStore: async () => keyValueStore(createMapDatabase()),
   SQLite: async () => sqliteStore({ directory: temporaryFolder("nodes") }),
 };
 

@@ -17,6 +17,7 @@ import { afterAll, test } from "vitest";
 import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
+import { slotByKey } from "../../behaviour/combinations/world.ts";
 import { equalsMemory } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
@@ -219,6 +220,6 @@ test("random histories match the model", async () => {
   });
   const replay = "npm run test:outside -- test/outside/runtimes/durable-objects.test.ts --seed";
   for (let seed = SEED; seed < SEED + HISTORIES; seed += 1) {
-    assert.equal(await findFault(replay, { ...world, hasSlots: true }, seed), undefined);
+    assert.equal(await findFault(replay, { ...world, slotOf: slotByKey }, seed), undefined);
   }
 });

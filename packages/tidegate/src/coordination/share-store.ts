@@ -21,7 +21,7 @@ import { CreditStore } from "./hybrid/credit-store.ts";
 
 export interface ShareOptions
   extends SharedStoreOptions,
-    Partial<Pick<SharedStore, "defaults" | "link">> {
+    Partial<Pick<SharedStore, "defaults" | "validateLimits" | "link">> {
   /** The warnings at the start and the end of an outage. Default: those for Redis. */
   readonly messages?: OutageMessages;
   /**
@@ -35,7 +35,7 @@ export interface ShareOptions
 const NO_HOOKS = {};
 
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
-  const { defaults, link, messages, current = () => remote } = options;
+  const { defaults, validateLimits, link, messages, current = () => remote } = options;
   const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
 
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.
@@ -47,6 +47,7 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
     isShared: true,
     remote,
     defaults,
+    validateLimits,
     link,
     telemetryOf: (hooks, clock) => telemetryOf(hooks ?? NO_HOOKS, clock),
     open(context) {

@@ -42,6 +42,7 @@ export function createPlans(policyLimits: LimitSet, written: PolicyOptions["plan
   for (const [plan, list] of Object.entries(written)) {
     const limits = readLimits(base.name, [...path, plan], list);
     validateName([...path, plan], plan);
+    base.validateLimits?.([...path, plan], limits.limits);
     plans.set(plan, {
       assigned: createLimitSet({ base, plan, choice }, limits),
       chosen: createLimitSet({ base, plan, choice: plan }, limits),

@@ -42,6 +42,9 @@ const MAX_CREDIT_UNITS = 1e9;
 /** Settings that apply to all keys of a policy, with or without an override. */
 export type PolicySettings = Omit<PolicyOptions, "limits" | "plans" | "coordination" | "overrides">;
 
+/** Throws INVALID_OPTION, naming `field`, if a store cannot keep these limits for one key. */
+export type ValidateLimits = (field: FieldName, limits: readonly CompiledLimit[]) => void;
+
 /** Everything that the limits of a policy, of its plans and of its overrides have in common on one node. */
 export interface PolicyBase {
   readonly name: string;
@@ -54,6 +57,7 @@ export interface PolicyBase {
   readonly isExact?: boolean;
   /** The defaults of the application's store. Without them, the policy has the defaults of the service. */
   readonly storeDefaults?: StoreDefaults | undefined;
+  readonly validateLimits?: ValidateLimits | undefined;
   /** Returns the part of a limit that the node's region has. Only a policy with `regions` has it. */
   readonly partOf?: (limit: CompiledLimit) => CompiledLimit;
 }

@@ -39,6 +39,8 @@ export function createListCache(policyLimits: LimitSet): (list: readonly Limit[]
 
 function compileList(policyLimits: LimitSet, list: readonly Limit[], choice: string): LimitSet {
   const { limits, names } = readLimits(policyLimits.base.name, "limits", list);
+  policyLimits.base.validateLimits?.("limits", limits);
+
   const marked = limits.map((limit) =>
     isVersionOfPolicy(limit, limits, policyLimits) ? limit : { ...limit, isOwnRule: true },
   );

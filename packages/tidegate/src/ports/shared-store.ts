@@ -3,6 +3,7 @@
 
 import type { Policy } from "../policy/policy.ts";
 import type { StoreDefaults } from "../policy/policy-options.ts";
+import type { ValidateLimits } from "../policy/policy-settings.ts";
 import type { SteadyClock } from "./clock.ts";
 import type { PolicyStore, StoreContext, StoreProtocol } from "./store.ts";
 import type { InternalTelemetry } from "./telemetry.ts";
@@ -87,6 +88,8 @@ export interface SharedStore {
   readonly remote: RemoteStore;
   /** Settings for the policies that do not set them. Undefined for the defaults of the service. */
   readonly defaults: StoreDefaults | undefined;
+  /** Only a store that cannot keep every limit has it. */
+  readonly validateLimits?: ValidateLimits | undefined;
   /** Undefined unless the store is a Redis with a lasting connection. */
   readonly link: StoreLink | undefined;
   /** Opens it for one limiter. The returned function gives the store for the policies of a coordination. */

@@ -66,12 +66,16 @@ export function unitsAhead(model: Model, requests: readonly Request[]): number {
  * In a Redis Cluster, each key has a hash slot of its own. A list asks the slot with the smallest limit first, and
  * stops if that denies. Returns the requests that are asked.
  */
-export function askedAcrossSlots(model: Model, requests: readonly Request[]): readonly Request[] {
+export function askedAcrossSlots(
+  model: Model,
+  requests: readonly Request[],
+  slotOf: (request: Request) => string,
+): readonly Request[] {
   const targets = model.openTargets(requests);
   if (targets.some(isBlocking)) return requests;
 
   const counted = targets.filter((target) => !isUncounted(target));
-  const slots = [...Map.groupBy(counted, (target) => target.requests[0]!.key).values()];
+  const slots = [...Map.groupBy(counted, (target) => slotOf(target.requests[0]!)).values()];
   const sizes = slots.map((slot) => Math.min(...slot.flatMap(sizesThatMayDeny)));
   const firstSlot = slots[sizes.indexOf(Math.min(...sizes))]!;
 

@@ -256,7 +256,9 @@ export class PolicyEntries {
     const { region, clock, shared, warn } = this.#options;
     const coordination = this.coordinationOf(name, options);
     const storeDefaults = shared?.defaults;
-    const compiled = compilePolicy(name, options, { coordination, region, storeDefaults });
+    const validateLimits = needsStore(coordination) ? shared?.validateLimits : undefined;
+    const node = { coordination, region, storeDefaults, validateLimits };
+    const compiled = compilePolicy(name, options, node);
 
     // The overrides of setOverride() outlive a new version of their policy.
     const earlier = this.#entries.get(name);

@@ -47,17 +47,20 @@ export function applyTo(set: LimitSet, replacements: Replacements): LimitSet {
   const isUnchanged = inForce.limits.every((limit, index) => limit === set.limits[index]);
   if (isUnchanged) return set;
 
-  rejectTooMany(replacements.field, inForce);
+  validateInForce(set, replacements.field, inForce);
   return createLimitSet(set, inForce);
 }
 
 /** Throws if applyTo() would, but builds no set. */
 export function requireRoom(set: LimitSet, replacements: Replacements): void {
   const mayExceed = set.limits.length + replacements.items.length > MAX_LIMITS;
-  if (mayExceed) rejectTooMany(replacements.field, replaceLimits(set, replacements));
+  if (mayExceed || set.base.validateLimits !== undefined) {
+    validateInForce(set, replacements.field, replaceLimits(set, replacements));
+  }
 }
 
-function rejectTooMany(field: FieldName, { limits }: NamedLimits): void {
+function validateInForce({ base }: LimitSet, field: FieldName, { limits }: NamedLimits): void {
+  base.validateLimits?.(field, limits);
   if (limits.length <= MAX_LIMITS) return;
 
   const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;

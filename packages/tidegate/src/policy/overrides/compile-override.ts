@@ -54,6 +54,7 @@ export function compileOverride(
   const limitsField = pathOf(field, "limits");
   if (only) {
     const wholeList = readLimits(policyLimits.base.name, limitsField, limits);
+    policyLimits.base.validateLimits?.(limitsField, wholeList.limits);
     return forEveryRequest(createLimitSet(policyLimits, wholeList));
   }
 

@@ -9,6 +9,7 @@
 //   ping        the time of the last ping                                a number
 //   m:…         a mark of sql/data-mark.ts, which no call reads          a number
 
+import { MAX_TIMEOUT_MS } from "../../policy/policy-settings.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Command, Operation, Part } from "../../ports/store.ts";
 import { nameOfWaiter } from "../memory/oldest-waiters.ts";
@@ -25,6 +26,15 @@ export type RowCall =
 
 /** The value that the store's method returns, or the error that it throws. */
 export type RowResult = { readonly value: unknown } | { readonly error: unknown };
+
+/** A call whose caller waits for its result. */
+export interface QueuedCall {
+  readonly call: RowCall;
+  /** When it was queued, in microseconds on the steady clock. */
+  readonly since: number;
+  resolve(value: never): void;
+  reject(error: unknown): void;
+}
 
 /** A row that a call uses, and what it holds. The "plain" rows are those of pings and nodes, which are no pages. */
 export type UsedRow =
@@ -49,6 +59,10 @@ export interface RowChange {
 
 export const PING_ROW = "ping";
 export const MARK_PREFIX = "m:";
+const RECORD_PREFIX = "r:";
+
+/** How long the charge for finished work may wait. Unlike a settlement, nobody sends it again. */
+const CHARGE_MS = 30_000;
 
 const NOT_PRINTABLE_ASCII = /[^ -~]/g;
 /** The same, or a backslash. Otherwise the key "é" and a key with the text of its escape would share a row. */
@@ -63,6 +77,19 @@ export function isReadOnly(call: RowCall): boolean {
   return call.kind === "usage";
 }
 
+/** Returns how long a call may wait in a store. A request must not be charged after its caller got another answer. */
+export function patienceMsOf(call: RowCall): number {
+  if (call.kind === "decide") return call.part.policy.timeoutMs;
+  if (call.kind !== "take") return MAX_TIMEOUT_MS;
+  if (call.chargeDenied) return CHARGE_MS;
+  return Math.min(...call.parts.map(({ policy }) => policy.timeoutMs));
+}
+
+export function answerCall(queued: QueuedCall, result: RowResult): void {
+  if ("error" in result) queued.reject(result.error);
+  else queued.resolve(result.value as never);
+}
+
 /** Returns the names of the rows that a call may change, and so must lock. */
 export function rowsToLock(call: RowCall): string[] {
   return isReadOnly(call) ? [] : listRows(call).map(({ name }) => name);
@@ -75,7 +102,7 @@ export function listRows(call: RowCall): UsedRow[] {
   if (call.kind === "decide") return rowsOfPart(call.part);
 
   const recordRows = listRecords(call).map((location): UsedRow => {
-    const name = escapeName(`r:${nameOfRecord(location.first, location.id)}`);
+    const name = escapeName(RECORD_PREFIX + nameOfRecord(location.first, location.id));
     return { kind: "record", name, location };
   });
   return [...partsOf(call).flatMap(rowsOfPart), ...recordRows];
@@ -90,6 +117,10 @@ function rowsOfPart(part: Part): UsedRow[] {
   const takesTurns = part.keepUs !== undefined;
   if (!takesTurns) return [keyRow];
   return [keyRow, { kind: "waiter", name: escapeName(`w:${nameOfWaiter(part)}`), part }];
+}
+
+export function isRecordRow(name: string): boolean {
+  return name.startsWith(RECORD_PREFIX);
 }
 
 /** Whether a row holds a page. Any unknown name counts as one. */

@@ -8,16 +8,8 @@
 import { POSTPONED } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import { RowBatch } from "../rows/row-batch.ts";
-import type { RowCall } from "../rows/row-calls.ts";
+import type { QueuedCall, RowCall } from "../rows/row-calls.ts";
 import { hasCaller } from "./lock-contention.ts";
-
-export interface QueuedCall {
-  readonly call: RowCall;
-  /** When it was queued, in microseconds on the steady clock. */
-  readonly since: number;
-  resolve(value: never): void;
-  reject(error: unknown): void;
-}
 
 export interface SentBatch {
   readonly batch: RowBatch;

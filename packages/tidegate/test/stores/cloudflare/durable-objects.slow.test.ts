@@ -12,6 +12,7 @@ import { protocolOf } from "tidegate-test-support/stores";
 import { test } from "vitest";
 import { libraryWorld } from "../../../../../test/behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../../../../test/behaviour/combinations/run-history.ts";
+import { slotByKey } from "../../../../../test/behaviour/combinations/world.ts";
 import { equalsMemory } from "../../../../../test/behaviour/integration/database-suites.ts";
 import { answerCalls } from "../../../src/stores/cloudflare/counts-object.ts";
 import { DurableObjectStore } from "../../../src/stores/cloudflare/durable-objects.ts";
@@ -57,7 +58,7 @@ test("random histories match the model", async () => {
   const replay =
     "npm test -- packages/tidegate/test/stores/cloudflare/durable-objects.slow.test.ts --seed";
   for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
-    assert.equal(await findFault(replay, { ...world, hasSlots: true }, seed), undefined);
+    assert.equal(await findFault(replay, { ...world, slotOf: slotByKey }, seed), undefined);
 });
 
 test("a failing object has a circuit of its own, which later calls close without any timer", async () => {

@@ -1,0 +1,234 @@
+// Decides the waiting calls of one key, with optimistic concurrency control:
+//
+//   read the value ──► run the calls on it ──► write it, if it is unchanged ──► answer the calls
+//        ▲                                           │
+//        └──────── another process wrote first ──────┘
+//
+// A guess may replace the first read. Calls that arrive during a read join the batch.
+
+import { OVERLOADED } from "../../errors.ts";
+import type { SteadyClock } from "../../ports/clock.ts";
+import { RowBatch } from "../rows/row-batch.ts";
+import {
+  answerCall,
+  isRecordRow,
+  NO_ROW,
+  type QueuedCall,
+  type RowChange,
+  type RowResult,
+} from "../rows/row-calls.ts";
+import type { Contention } from "./contention.ts";
+import type { Entry } from "./database.ts";
+import type { DatabaseClient } from "./database-client.ts";
+import type { EntryGuesses } from "./entry-guesses.ts";
+import type { KeyClocks } from "./key-clocks.ts";
+import { handBackLate, type KeyQueue, type MeasureWait } from "./key-queue.ts";
+import { KEPT_RECORD_BYTES, MovedRecords } from "./moved-records.ts";
+import { decodeValue, encodeValue, isLive, type StoredValue } from "./stored-value.ts";
+import type { WriteStamps } from "./write-stamps.ts";
+
+/** All commits of a store share one context. */
+export interface CommitContext {
+  readonly database: DatabaseClient;
+  readonly clock: SteadyClock;
+  readonly keyClocks: KeyClocks;
+  readonly guesses: EntryGuesses;
+  readonly stamps: WriteStamps;
+  readonly contention: Contention;
+  readonly measureWait: MeasureWait;
+  readonly maxValueBytes: number;
+}
+
+/** The result of running the batch on one entry. It has no `write` if the calls have changed nothing. */
+interface Plan {
+  readonly results: readonly RowResult[];
+  readonly write?: { readonly value: string; readonly ttlSeconds: number; readonly stamp: string };
+}
+
+/** A value, with the moved records that the batch needs. */
+interface Snapshot {
+  readonly stored: StoredValue;
+  readonly loaded: readonly RowChange[];
+}
+
+export class KeyCommit {
+  readonly #context: CommitContext;
+  readonly #queue: KeyQueue;
+  readonly #records: MovedRecords;
+  #batch: QueuedCall[] = [];
+  /** The last write that the database has refused. It may have arrived all the same; see write-stamps.ts. */
+  #refused: (Required<Plan> & { readonly expected: Entry | undefined }) | undefined;
+
+  constructor(queue: KeyQueue, context: CommitContext) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#records = new MovedRecords(context.database);
+  }
+
+  /**
+   * Answers a batch from the front of the queue, and returns whether the database has decided it. It never rejects,
+   * because an error goes to the calls of the batch.
+   */
+  async run(): Promise<boolean> {
+    // Under overload, a call that begins just before its timeout would waste a read, and so would every call after it.
+    const hasTooLittleTime = (queued: QueuedCall) => this.#context.measureWait(queued) > 1 / 2;
+    this.#batch = handBackLate(this.#queue.fillBatch([]), hasTooLittleTime);
+    if (this.#batch.length === 0) return false;
+
+    try {
+      const results = (await this.#commitOnGuess()) ?? (await this.#commitOnRead());
+      for (const [index, queued] of this.#batch.entries()) answerCall(queued, results[index]!);
+      return true;
+    } catch (error) {
+      for (const { reject } of this.#batch) reject(error);
+      return false;
+    }
+  }
+
+  /** Returns undefined unless a write has confirmed the guess. */
+  async #commitOnGuess(): Promise<readonly RowResult[] | undefined> {
+    const { guesses, database, clock } = this.#context;
+    // A write cannot be repeated, so a connection that may be dead gets a read first.
+    const guess = database.connecting === undefined ? guesses.guess(this.#queue.key) : undefined;
+    if (guess === undefined) return undefined;
+
+    const startedAt = clock.steady();
+    const { results, write } = await this.#plan(guess.entry);
+    if (write === undefined) return undefined;
+
+    const isWritten = await this.#write({ results, write }, guess.entry, startedAt);
+    if (!isWritten) return undefined;
+
+    guesses.recordRightGuess();
+    return results;
+  }
+
+  async #commitOnRead(): Promise<readonly RowResult[]> {
+    const { database, guesses, contention, clock } = this.#context;
+    const { key } = this.#queue;
+
+    while (true) {
+      const startedAt = clock.steady();
+      const entry = await database.get(key);
+      guesses.recordRead(key, entry);
+
+      const refused = this.#refused;
+      if (refused !== undefined) {
+        if (decodeValue(entry?.value).stamps.includes(refused.write.stamp)) return refused.results;
+
+        if (entry?.value === refused.expected?.value) contention.recordUnexplainedRefusal();
+        else contention.recordWait(startedAt);
+      }
+
+      const { results, write } = await this.#plan(entry);
+      if (write === undefined) return results;
+      if (await this.#write({ results, write }, entry, startedAt)) return results;
+
+      await contention.pause(startedAt);
+    }
+  }
+
+  /** Returns false if the database has refused the write. */
+  async #write(
+    plan: Required<Plan>,
+    expected: Entry | undefined,
+    startedAt: number,
+  ): Promise<boolean> {
+    const { database, guesses, contention } = this.#context;
+    const { key } = this.#queue;
+    const { value, ttlSeconds } = plan.write;
+
+    const written = await database.compareAndSet(key, { expected, value, ttlSeconds });
+    if (written === false) {
+      this.#refused = { ...plan, expected };
+      return false;
+    }
+
+    contention.recordWrite();
+    guesses.recordWrite(key, written, startedAt);
+    return true;
+  }
+
+  /** Fills the batch, and runs it on an entry. If the new value is too large, the batch shrinks. */
+  async #plan(entry: Entry | undefined): Promise<Plan> {
+    const { keyClocks, maxValueBytes } = this.#context;
+    const stored = decodeValue(entry?.value);
+    const readTime = () => keyClocks.now(this.#queue.key, stored.at);
+
+    this.#batch = this.#queue.fillBatch(this.#batch);
+    const calls = this.#batch.map(({ call }) => call);
+    const snapshot = { stored, loaded: await this.#records.load(stored, calls, readTime()) };
+
+    let plan = this.#runBatch(snapshot, readTime());
+    const isTooLarge = () => (plan.write?.value.length ?? 0) > maxValueBytes;
+
+    const maxRecordBytes = isTooLarge() ? 0 : KEPT_RECORD_BYTES;
+    if (
+      plan.write !== undefined &&
+      this.#records.measureKept(stored, readTime()) > maxRecordBytes
+    ) {
+      await this.#records.copyAll(stored, readTime());
+      plan = this.#runBatch(snapshot, readTime());
+    }
+
+    while (isTooLarge()) {
+      this.#shrinkBatch();
+      plan = this.#runBatch(snapshot, readTime());
+    }
+    return plan;
+  }
+
+  #shrinkBatch(): void {
+    if (this.#batch.length > 1) {
+      this.#queue.putBack(this.#batch.splice(Math.ceil(this.#batch.length / 2)));
+    } else {
+      // The value is full. The call is denied as overload, because the fallback of an outage would allow too much.
+      this.#batch.pop()?.reject(OVERLOADED);
+    }
+  }
+
+  #runBatch(snapshot: Snapshot, now: number): Plan {
+    this.#batch = handBackLate(this.#batch, (queued) => this.#context.measureWait(queued) > 1);
+    const batch = new RowBatch();
+    for (const { call } of this.#batch) batch.add(call);
+
+    const texts = new Map<string, string>();
+    for (const { name, text } of [...snapshot.loaded, ...snapshot.stored.rows.values()]) {
+      if (batch.names.has(name) && text !== NO_ROW) texts.set(name, text);
+    }
+
+    const { results, changes } = batch.run(texts, now);
+    if (changes.length === 0) return { results };
+
+    const { stamp, stamps } = this.#context.stamps.add(snapshot.stored.stamps);
+    const revision = Math.max(snapshot.stored.revision + 1, now);
+    const next = { ...this.#applyChanges(snapshot, changes, now), at: now, revision, stamps };
+    return { results, write: { ...encodeValue(next), stamp } };
+  }
+
+  /** Returns the rows of the next value. Expired rows and copied records are left out. */
+  #applyChanges(
+    { stored, loaded }: Snapshot,
+    changes: readonly RowChange[],
+    now: number,
+  ): Pick<StoredValue, "rows" | "movedUntil"> {
+    const rows = new Map<string, RowChange>();
+    let { movedUntil } = stored;
+    for (const row of stored.rows.values()) {
+      if (this.#records.isCopied(row)) movedUntil = Math.max(movedUntil, row.expires);
+      else if (isLive(row, now)) rows.set(row.name, row);
+    }
+
+    for (const change of changes) {
+      const { name } = change;
+      const earlier = stored.rows.get(name) ?? loaded.find((row) => row.name === name);
+      // A record may have an older copy. So even if it ends early, its row stays for as long, to hide that copy.
+      const hidesUntil = isRecordRow(name) ? (earlier?.expires ?? 0) : 0;
+      const row = { ...change, expires: Math.max(change.expires, hidesUntil) };
+
+      if (isLive(row, now)) rows.set(name, row);
+      else rows.delete(name);
+    }
+    return { rows, movedUntil };
+  }
+}
