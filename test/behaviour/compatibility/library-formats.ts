@@ -6,12 +6,15 @@ import assert from "node:assert/strict";
 import { createLimiter, manualClock } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { createMapDatabase } from "tidegate-test-support/map-database";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { asShared, type StoreProtocol } from "tidegate-test-support/stores";
 import type { Scope } from "tidegate-test-support/suite-scope";
+import { withSteady } from "../../../packages/tidegate/src/runtime/steady-clock.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
+import { KeyValueStore } from "../../../packages/tidegate/src/stores/key-value/key-value-store.ts";
 import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
 import type { StoredFormat } from "./format.ts";
 import { expectStory, POLICIES, START, writeStory } from "./story.ts";
@@ -158,4 +161,23 @@ export const objectCalls: StoredFormat<ReturnType<typeof openObjects>["calls"]> 
     await writeStory(limiterOn(replaying));
     assert.deepEqual(responses, []);
   },
+};
+
+// Values of keyValueStore()
+
+function openAdapter(saved: Readonly<Record<string, string>> = {}) {
+  const database = createMapDatabase();
+  for (const [key, value] of Object.entries(saved)) database.entries.set(key, { value });
+
+  const clock = withSteady({ now: () => NOW_US });
+  return { database, store: new KeyValueStore(database, { clock, maxValueBytes: 60_000 }) };
+}
+
+export const keyValues: StoredFormat<Record<string, string>> = {
+  async record() {
+    const { database, store } = openAdapter();
+    await writeStory(limiterOn(store));
+    return Object.fromEntries([...database.entries].map(([key, { value }]) => [key, value]));
+  },
+  read: (_, saved) => expectStory(limiterOn(openAdapter(saved).store)),
 };

@@ -13,6 +13,7 @@ import { compile, type Program } from "./programs.ts";
 const IMPORTS = {
   tidegate: "createLimiter, tokenBucket, type Clock, type Limiter, type Telemetry",
   "tidegate/gossip": "httpTransport",
+  "tidegate/key-value": "type Entry, type KeyValueDatabase",
   "tidegate/redis": "redisStore",
   "tidegate-client": "createClient",
   "node:fs": "readFileSync, writeFileSync",
@@ -39,6 +40,8 @@ const GLOBALS = `declare global {
   const provider: { getMeter(name: string): import("tidegate/opentelemetry").OpenTelemetryMeter };
   const env: { COUNTS: import("tidegate/cloudflare").ObjectBinding };
   const waitUntil: (work: Promise<unknown>) => void;
+  const get: import("tidegate/key-value").KeyValueDatabase["get"];
+  const compareAndSet: import("tidegate/key-value").KeyValueDatabase["compareAndSet"];
   const io: import("socket.io").Server;
   const server: import("ws").WebSocketServer;
   const pg: typeof import("pg");

@@ -2,8 +2,8 @@
 // the error of an outage.
 //
 // An adapter does not show when its driver connects, and connecting must not use up the timeout of a check. So the
-// connection counts as opening until the next result: at the first call, after a long idle time, and in a trial after an
-// outage. The timeouts of the callers begin after that.
+// connection counts as opening until the next result: at the first call, after a long idle time, and in a trial after
+// an outage. The timeouts of the callers begin after that.
 
 import { unavailable } from "../../errors.ts";
 import { withResolvers } from "../../platform/es2024.ts";

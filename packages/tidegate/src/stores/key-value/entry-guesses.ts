@@ -10,7 +10,7 @@ const MAX_BYTES = 4_000_000;
 /** The memory of a key, besides its value. */
 const KEY_BYTES = 300;
 
-/** The score rises with each entry that was as remembered, and falls with each other one. Above 0, the store guesses. */
+/** The score rises if an entry was as remembered, and falls if it was not. Above 0, the store guesses. */
 const SCORE = { hit: 1, miss: -2, bound: 8 } as const;
 /** After its own write, a process reads again for this many times the duration of that write. */
 const FAIRNESS_FACTOR = 2;
