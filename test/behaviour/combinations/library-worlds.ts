@@ -123,7 +123,7 @@ export async function inKeyValue(clock: ManualClock): Promise<Backend> {
   const adapter: KeyValueDatabase = {
     get: database.get,
     compareAndSet(key, change) {
-      const hasCounts = !/\t(ping|nodes:\d+)\t/.test(change.value);
+      const hasCounts = !/^ping$|\tnodes:\d+\t/.test(change.value);
       if (hasCounts) writes += 1;
       return database.compareAndSet(key, change);
     },

@@ -1,8 +1,9 @@
-// Tells a busy database from one that has failed. The limiter lets calls wait beyond their timeout for a busy store,
-// because otherwise a flood on one key would switch its limit off.
+// Tells a busy database from one that has failed. The limiter lets calls wait beyond their timeout for a store that
+// keeps answering, because otherwise a flood would switch its own limit off. Here a call may need many answers: it waits
+// behind other calls, loses against other processes, or simply needs several round trips to a distant database.
 
 import type { SteadyClock } from "../../ports/clock.ts";
-import { systemRandom, systemTimer } from "../../runtime/system.ts";
+import { systemRandom, systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { databaseError } from "./database-client.ts";
 
 /** The store counts as contended for this long after a wait, plus the time of another attempt. */
@@ -11,10 +12,12 @@ const MAX_PAUSE_MS = 20;
 /** Some databases refuse a write now and then without a conflict, as after a deadlock. So many in a row are a fault. */
 const MAX_UNEXPLAINED_REFUSALS = 16;
 
+/** All instants are in microseconds on the steady clock. */
 export class Contention {
   /** Rises whenever the database has answered, and a call still has to wait. */
   busyAnswers = 0;
   readonly #clock: SteadyClock;
+  #contendedFrom = Number.NEGATIVE_INFINITY;
   #contendedUntil = Number.NEGATIVE_INFINITY;
   #unexplainedRefusals = 0;
 
@@ -26,11 +29,18 @@ export class Contention {
     return this.#clock.steady() < this.#contendedUntil;
   }
 
-  /** Records that calls are left waiting by an attempt that began at `startedAt`, on the steady clock. */
+  /** Whether the store has been contended from this instant until now. */
+  hasLastedSince(instant: number): boolean {
+    return this.isContended && this.#contendedFrom <= instant;
+  }
+
+  /** Records that calls still wait after an attempt that began at `startedAt`. */
   recordWait(startedAt: number): void {
     const now = this.#clock.steady();
+    if (now >= this.#contendedUntil) this.#contendedFrom = now;
+
     this.busyAnswers += 1;
-    this.#contendedUntil = now + (now - startedAt) + CONTENDED_US;
+    this.#contendedUntil = Math.max(this.#contendedUntil, now + (now - startedAt) + CONTENDED_US);
   }
 
   recordWrite(): void {
@@ -58,6 +68,9 @@ export class Contention {
   pause(startedAt: number): Promise<void> {
     const attemptMs = (this.#clock.steady() - startedAt) / 1_000;
     const maxMs = Math.min(attemptMs + this.#unexplainedRefusals, MAX_PAUSE_MS);
+    // Under the fake timers of a test, no time passes, and a timer would never fire.
+    if (maxMs === 0) return new Promise((resolve) => systemScheduler.afterTick(resolve));
+
     return new Promise((resolve) => systemTimer.after(systemRandom.next() * maxMs, resolve));
   }
 }

@@ -18,6 +18,8 @@ import type { Change, Entry, KeyValueDatabase } from "./database.ts";
 /** A driver may never answer. It is safe to go on without the answer, because every write is conditional. */
 export const CALL_LIMIT_MS = 1_000;
 const CONNECT_LIMIT_MS = 3_000;
+/** Further calls wait here, and not in the driver's pool, where their time limit would run out. */
+export const MAX_CALLS_IN_FLIGHT = 64;
 /** HTTP agents and proxies close a connection after five idle seconds or more. */
 const IDLE_US = 4 * SECOND_US;
 
@@ -36,6 +38,8 @@ export class DatabaseClient {
   #openedAt = Number.NEGATIVE_INFINITY;
   #lastResultAt = 0;
   #callsInFlight = 0;
+  /** Each function starts a call that waits for a free place. */
+  readonly #waiting: (() => void)[] = [];
 
   constructor(database: KeyValueDatabase, clock: SteadyClock) {
     this.#database = database;
@@ -79,13 +83,15 @@ export class DatabaseClient {
   }
 
   async #call<Result>(start: () => Promise<Result>): Promise<Result> {
+    if (this.#callsInFlight < MAX_CALLS_IN_FLIGHT) this.#callsInFlight += 1;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+
     const limitMs = this.#opening?.limitMs ?? CALL_LIMIT_MS;
     const { promise, resolve, reject } = withResolvers<Result>();
     const cancelTimer = afterSteps(systemTimer, limitMs, () => {
       reject(new Error(`no answer within ${limitMs} ms`));
     });
 
-    this.#callsInFlight += 1;
     start().then(resolve, reject);
     try {
       const result = await promise;
@@ -106,7 +112,11 @@ export class DatabaseClient {
   }
 
   #endCall(): void {
-    this.#callsInFlight -= 1;
+    // A waiting call takes over the place.
+    const startNext = this.#waiting.shift();
+    if (startNext === undefined) this.#callsInFlight -= 1;
+    else startNext();
+
     this.#lastResultAt = this.#clock.steady();
     if (this.#opening === undefined) return;
 

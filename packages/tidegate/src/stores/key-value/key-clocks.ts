@@ -7,6 +7,7 @@
 
 import { setNewest } from "../../platform/collections.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
+import type { StoreWarnings } from "./store-warnings.ts";
 
 /** A key that is forgotten goes on from its last write. */
 const MAX_KEYS = 10_000;
@@ -21,10 +22,12 @@ interface Lead {
 
 export class KeyClocks {
   readonly #clock: SteadyClock;
+  readonly #warnings: StoreWarnings;
   readonly #leads = new Map<string, Lead>();
 
-  constructor(clock: SteadyClock) {
+  constructor(clock: SteadyClock, warnings: StoreWarnings) {
     this.#clock = clock;
+    this.#warnings = warnings;
   }
 
   /**
@@ -45,6 +48,7 @@ export class KeyClocks {
       return ownNow;
     }
 
+    this.#warnings.warnOfLead(keyNow - ownNow);
     setNewest(this.#leads, key, { offset: keyNow - steady, writtenAt }, MAX_KEYS);
     return keyNow;
   }

@@ -13,17 +13,18 @@ import {
   answerCall,
   isRecordRow,
   NO_ROW,
-  type QueuedCall,
   type RowChange,
   type RowResult,
 } from "../rows/row-calls.ts";
+import { type CallWaits, rejectWhere, type WaitingCall } from "./call-waits.ts";
 import type { Contention } from "./contention.ts";
 import type { Entry } from "./database.ts";
 import type { DatabaseClient } from "./database-client.ts";
 import type { EntryGuesses } from "./entry-guesses.ts";
 import type { KeyClocks } from "./key-clocks.ts";
-import { handBackLate, type KeyQueue, type MeasureWait } from "./key-queue.ts";
+import type { KeyQueue } from "./key-queue.ts";
 import { KEPT_RECORD_BYTES, MovedRecords } from "./moved-records.ts";
+import type { StoreWarnings } from "./store-warnings.ts";
 import { decodeValue, encodeValue, isLive, type StoredValue } from "./stored-value.ts";
 import type { WriteStamps } from "./write-stamps.ts";
 
@@ -35,7 +36,8 @@ export interface CommitContext {
   readonly guesses: EntryGuesses;
   readonly stamps: WriteStamps;
   readonly contention: Contention;
-  readonly measureWait: MeasureWait;
+  readonly waits: CallWaits;
+  readonly warnings: StoreWarnings;
   readonly maxValueBytes: number;
 }
 
@@ -51,11 +53,16 @@ interface Snapshot {
   readonly loaded: readonly RowChange[];
 }
 
+/** An answer counts as one of a busy database if a call has used up this share of its timeout by then. */
+const SLOW_SHARE = 1 / 4;
+/** Under overload, a call that began later than this would only waste a read, and so would every call after it. */
+const LATEST_START_SHARE = 1 / 2;
+
 export class KeyCommit {
   readonly #context: CommitContext;
   readonly #queue: KeyQueue;
   readonly #records: MovedRecords;
-  #batch: QueuedCall[] = [];
+  #batch: WaitingCall[] = [];
   /** The last write that the database has refused. It may have arrived all the same; see write-stamps.ts. */
   #refused: (Required<Plan> & { readonly expected: Entry | undefined }) | undefined;
 
@@ -70,9 +77,10 @@ export class KeyCommit {
    * because an error goes to the calls of the batch.
    */
   async run(): Promise<boolean> {
-    // Under overload, a call that begins just before its timeout would waste a read, and so would every call after it.
-    const hasTooLittleTime = (queued: QueuedCall) => this.#context.measureWait(queued) > 1 / 2;
-    this.#batch = handBackLate(this.#queue.fillBatch([]), hasTooLittleTime);
+    const { waits } = this.#context;
+    const isTooLateToStart = (waiting: WaitingCall) =>
+      waits.usedShare(waiting) > LATEST_START_SHARE;
+    this.#batch = rejectWhere(this.#queue.fillBatch([]), isTooLateToStart);
     if (this.#batch.length === 0) return false;
 
     try {
@@ -81,6 +89,9 @@ export class KeyCommit {
       return true;
     } catch (error) {
       for (const { reject } of this.#batch) reject(error);
+      // If the key hangs while others are busy, calls that were handed back would return until their deadline.
+      const hasTimedOut = (waiting: WaitingCall) => waits.usedShare(waiting) > 1;
+      this.#queue.putBack(rejectWhere(this.#queue.takeAll(), hasTimedOut, error));
       return false;
     }
   }
@@ -109,7 +120,7 @@ export class KeyCommit {
 
     while (true) {
       const startedAt = clock.steady();
-      const entry = await database.get(key);
+      const entry = await this.#step(database.get(key));
       guesses.recordRead(key, entry);
 
       const refused = this.#refused;
@@ -138,7 +149,7 @@ export class KeyCommit {
     const { key } = this.#queue;
     const { value, ttlSeconds } = plan.write;
 
-    const written = await database.compareAndSet(key, { expected, value, ttlSeconds });
+    const written = await this.#step(database.compareAndSet(key, { expected, value, ttlSeconds }));
     if (written === false) {
       this.#refused = { ...plan, expected };
       return false;
@@ -149,6 +160,21 @@ export class KeyCommit {
     return true;
   }
 
+  /**
+   * Waits for a round trip. A timeout bounds the silence of the database, and not the sum of all round trips. So if they
+   * take long, the limiter must see that answers do arrive.
+   */
+  async #step<Result>(roundTrip: Promise<Result>): Promise<Result> {
+    const { clock, waits, contention } = this.#context;
+    const startedAt = clock.steady();
+    const result = await roundTrip;
+
+    const isSlow = (waiting: WaitingCall) =>
+      waits.usedShare(waiting) > SLOW_SHARE && !waits.isLate(waiting);
+    if (this.#batch.some(isSlow)) contention.recordWait(startedAt);
+    return result;
+  }
+
   /** Fills the batch, and runs it on an entry. If the new value is too large, the batch shrinks. */
   async #plan(entry: Entry | undefined): Promise<Plan> {
     const { keyClocks, maxValueBytes } = this.#context;
@@ -157,7 +183,10 @@ export class KeyCommit {
 
     this.#batch = this.#queue.fillBatch(this.#batch);
     const calls = this.#batch.map(({ call }) => call);
-    const snapshot = { stored, loaded: await this.#records.load(stored, calls, readTime()) };
+    const snapshot = {
+      stored,
+      loaded: await this.#step(this.#records.load(stored, calls, readTime())),
+    };
 
     let plan = this.#runBatch(snapshot, readTime());
     const isTooLarge = () => (plan.write?.value.length ?? 0) > maxValueBytes;
@@ -167,7 +196,7 @@ export class KeyCommit {
       plan.write !== undefined &&
       this.#records.measureKept(stored, readTime()) > maxRecordBytes
     ) {
-      await this.#records.copyAll(stored, readTime());
+      await this.#step(this.#records.copyAll(stored, readTime()));
       plan = this.#runBatch(snapshot, readTime());
     }
 
@@ -183,12 +212,13 @@ export class KeyCommit {
       this.#queue.putBack(this.#batch.splice(Math.ceil(this.#batch.length / 2)));
     } else {
       // The value is full. The call is denied as overload, because the fallback of an outage would allow too much.
+      this.#context.warnings.warnOfFullValue(this.#context.maxValueBytes);
       this.#batch.pop()?.reject(OVERLOADED);
     }
   }
 
   #runBatch(snapshot: Snapshot, now: number): Plan {
-    this.#batch = handBackLate(this.#batch, (queued) => this.#context.measureWait(queued) > 1);
+    this.#batch = rejectWhere(this.#batch, (waiting) => this.#context.waits.isLate(waiting));
     const batch = new RowBatch();
     for (const { call } of this.#batch) batch.add(call);
 

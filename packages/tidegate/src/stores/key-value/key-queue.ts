@@ -1,24 +1,17 @@
 // The calls that wait for one key, in FIFO order.
-//
-// A caller gets the fallback's answer after its timeout, and must not be charged after that. So a call that has waited
-// too long is handed back: rejected with POSTPONED, which the limiter answers by sending it again if its caller still
-// waits.
 
-import { POSTPONED } from "../../errors.ts";
-import type { QueuedCall, RowCall } from "../rows/row-calls.ts";
+import type { RowCall } from "../rows/row-calls.ts";
+import type { WaitingCall } from "./call-waits.ts";
 
 /** A batch takes a few milliseconds at most. */
 const MAX_BATCH_CALLS = 1_024;
 /** A call with an id adds a record to the value, and may need a read of its own. */
-const MAX_BATCH_RECORDS = 64;
-
-/** Returns the share of its timeout that a call has used up. */
-export type MeasureWait = (queued: QueuedCall) => number;
+const MAX_BATCH_RECORDS = 16;
 
 export class KeyQueue {
   /** The key in the database. */
   readonly key: string;
-  #calls: QueuedCall[] = [];
+  #calls: WaitingCall[] = [];
 
   constructor(key: string) {
     this.key = key;
@@ -28,12 +21,12 @@ export class KeyQueue {
     return this.#calls.length === 0;
   }
 
-  add(queued: QueuedCall): void {
+  add(queued: WaitingCall): void {
     this.#calls.push(queued);
   }
 
   /** Returns the batch with as many further calls as fit, and removes those from the queue. */
-  fillBatch(batch: readonly QueuedCall[]): QueuedCall[] {
+  fillBatch(batch: readonly WaitingCall[]): WaitingCall[] {
     const calls = batch.concat(this.#calls);
     let size = 0;
     let records = 0;
@@ -47,26 +40,13 @@ export class KeyQueue {
     return calls;
   }
 
-  putBack(calls: readonly QueuedCall[]): void {
+  putBack(calls: readonly WaitingCall[]): void {
     this.#calls = calls.concat(this.#calls);
   }
 
-  takeAll(): QueuedCall[] {
+  takeAll(): WaitingCall[] {
     return this.#calls.splice(0);
   }
-}
-
-/** Hands back the calls for which `isLate` is true, and returns the others. */
-export function handBackLate(
-  calls: readonly QueuedCall[],
-  isLate: (queued: QueuedCall) => boolean,
-): QueuedCall[] {
-  const inTime: QueuedCall[] = [];
-  for (const queued of calls) {
-    if (isLate(queued)) queued.reject(POSTPONED);
-    else inTime.push(queued);
-  }
-  return inTime;
 }
 
 function mayHaveRecord(call: RowCall): boolean {

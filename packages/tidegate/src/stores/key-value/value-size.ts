@@ -8,10 +8,10 @@ import { KEPT_RECORD_BYTES } from "./moved-records.ts";
 
 /** It fits Deno KV, and a BLOB of MySQL. */
 export const DEFAULT_VALUE_BYTES = 60_000;
-/** The smallest value has room for the longest key with the longest id. */
+/** The smallest value has room for the longest key and one record. */
 export const VALUE_BYTES_RANGE = { min: 10_000, max: 16_000_000, whole: true };
 
-/** The bytes of one entry, rounded up from 19 and 49. The rest is for the key itself. A permit has a generated id. */
+/** The bytes of one entry, rounded up from 19 and 49. The rest is for the key itself. */
 const ENTRY_BYTES: Readonly<Record<string, number>> = { "sliding-log": 20, concurrency: 50 };
 
 /**

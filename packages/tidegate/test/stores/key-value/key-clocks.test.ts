@@ -8,6 +8,7 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { beforeAll, test } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { KeyValueStore } from "../../../src/stores/key-value/key-value-store.ts";
+import { openNode, REQUEST } from "./support.ts";
 
 beforeAll(extendTimeouts);
 
@@ -72,3 +73,23 @@ for (const limit of LIMITS) {
     }
   });
 }
+
+test("a node warns once if a key is far ahead of its clock", async () => {
+  const database = createMapDatabase();
+  const policy = { limits: [LIMITS[0]!], timeout: "1s" };
+  const now = () => 1_000 * (Date.now() + 3_600_000);
+  const fast = new KeyValueStore(database, {
+    clock: { now, steady: now, steppedUs: 0 },
+    maxValueBytes: 60_000,
+  });
+  await fast.check({ policy: createPolicy("api", policy), key: REQUEST.key, cost: 1 });
+
+  const node = openNode(database, policy);
+  await node.check(REQUEST);
+  await node.check(REQUEST);
+
+  assert.deepEqual(
+    node.warnings.map(({ code }) => code),
+    ["TIDEGATE_CLOCKS_DIFFER"],
+  );
+});

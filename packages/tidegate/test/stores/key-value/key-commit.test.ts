@@ -6,7 +6,7 @@ import { type KeyValueDatabase, keyValueStore } from "tidegate/key-value";
 import { eventually } from "tidegate-test-support/eventually";
 import { createMapDatabase } from "tidegate-test-support/map-database";
 import { extendTimeouts } from "tidegate-test-support/patient";
-import { beforeAll, test } from "vitest";
+import { beforeAll, test, vi } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { CENTURY, openNode, REQUEST, remainingOf } from "./support.ts";
 
@@ -93,6 +93,17 @@ test("a write that the driver repeats counts once, however often others write in
   }
 
   assert.equal(await remainingOf(other), 1_000 - 4 * 51);
+});
+
+test("a conflict is resolved under fake timers too", async ({ onTestFinished }) => {
+  const database = createMapDatabase(settled);
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date", "performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const nodes = [openNode(database, { limits }), openNode(database, { limits })];
+
+  const decisions = await Promise.all(nodes.map((node) => node.check(REQUEST)));
+
+  assert.deepEqual(decisions.map(({ remaining }) => remaining).sort(), [998, 999]);
 });
 
 test("a read that fails gets a second try", async () => {

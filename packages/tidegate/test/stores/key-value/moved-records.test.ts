@@ -84,19 +84,36 @@ test("reservations that are repeated and settled on random nodes count exactly",
   assert.equal(await remainingOf(nodes[0]!), LIMIT - 3 * 200);
 });
 
-test("a value that is full of permits with long ids denies as overload, and can still be emptied", async () => {
+test("long ids do not fill the value of a concurrency limit", async () => {
   const database = createMapDatabase();
-  const limits = [concurrency({ ttl: "1h", limit: 150 })];
-  const node = openNode(database, { limits, onStoreFailure: "allow" }, { maxValueBytes: 10_000 });
+  const limits = [concurrency({ limit: 150, ttl: "1h" })];
+  const node = openNode(database, { limits }, { maxValueBytes: 10_000 });
 
   const reservations = [];
   for (const id of ids(150))
-    reservations.push(await node.reserve(REQUEST, { id: id.padEnd(128, "x") }));
-
-  const kinds = new Set(reservations.map(({ allowed, source }) => `${source} ${allowed}`));
-  assert.deepEqual(kinds, new Set(["store true", "overload false"]));
-  assert.ok(database.counts.longestValue <= 10_000);
+    reservations.push(await node.reserve(REQUEST, { id: id.padEnd(128, "é") }));
+  assert.ok(reservations.every(({ allowed }) => allowed));
+  assert.equal(await remainingOf(node), 0);
 
   for (const reservation of reservations) await node.settle(reservation);
   assert.equal(await remainingOf(node), 150);
+});
+
+test("the records of many keys never put more than 64 calls into the driver's pool", async () => {
+  let inFlight = 0;
+  let mostInFlight = 0;
+  const database = createMapDatabase(async () => {
+    inFlight += 1;
+    mostInFlight = Math.max(mostInFlight, inFlight);
+    await settled();
+    inFlight -= 1;
+  });
+  const node = openNode(database, policy);
+
+  const checks = ids(30).flatMap((key) =>
+    ids(40).map((id) => node.check({ policy: "api", key }, { id })),
+  );
+
+  for (const { source } of await Promise.all(checks)) assert.equal(source, "store");
+  assert.equal(mostInFlight, 64);
 });

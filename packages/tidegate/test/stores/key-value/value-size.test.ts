@@ -84,3 +84,21 @@ test("the largest log and the largest concurrency limit can be used up", async (
     assert.partialDeepStrictEqual(await take(REQUEST), { allowed: false, source: "store" });
   }
 });
+
+test("a value that an old log fills denies as overload, with a warning, and a reset empties it", async () => {
+  const node = openNode(createMapDatabase(), { limits: [log(400)] }, { maxValueBytes: 10_000 });
+  for (let count = 0; count < 400; count += 1) await node.check(REQUEST);
+  const limits = [slidingLog({ limit: 400, window: "1h" })];
+  node.setPolicy("api", { limits, timeout: "1s", onStoreFailure: "allow" });
+
+  const answers = new Set<string>();
+  for (let count = 0; count < 200; count += 1) {
+    const { source, allowed } = await node.check(REQUEST);
+    answers.add(`${source} ${allowed}`);
+  }
+
+  assert.deepEqual(answers, new Set(["store true", "overload false"]));
+  assert.equal(node.warnings.filter(({ code }) => code === "TIDEGATE_VALUE_FULL").length, 1);
+  await node.reset(REQUEST);
+  assert.equal((await node.check(REQUEST)).allowed, true);
+});

@@ -1,0 +1,40 @@
+// The warnings that only this store has. Each is given once.
+
+import { SECOND_US } from "../../platform/time-units.ts";
+import { Listeners } from "../../ports/listeners.ts";
+
+/** Clocks that follow a time server differ by far less. */
+const MAX_QUIET_LEAD_US = 5 * SECOND_US;
+
+export class StoreWarnings {
+  readonly listeners = new Listeners();
+  readonly #given = new Set<string>();
+
+  /** @param leadUs how far the time of a key is ahead of this node's clock. */
+  warnOfLead(leadUs: number): void {
+    if (leadUs <= MAX_QUIET_LEAD_US) return;
+
+    this.#warnOnce(
+      "TIDEGATE_CLOCKS_DIFFER",
+      `A key of keyValueStore() is ${Math.round(leadUs / SECOND_US)} s ahead of this machine's clock, so the clocks ` +
+        "of your machines differ. A key follows the fastest clock, and its windows end that much early, until the " +
+        "database deletes it. Synchronise the clocks, as with NTP.",
+    );
+  }
+
+  warnOfFullValue(maxValueBytes: number): void {
+    this.#warnOnce(
+      "TIDEGATE_VALUE_FULL",
+      `A key of keyValueStore() has filled its value of ${maxValueBytes} bytes, so its requests are denied as ` +
+        "overload. After a large sliding log was changed, the old one takes room until it expires. Raise " +
+        "maxValueBytes, or use slidingWindow().",
+    );
+  }
+
+  #warnOnce(code: string, message: string): void {
+    if (this.#given.has(code)) return;
+
+    this.#given.add(code);
+    this.listeners.warn({ code, message });
+  }
+}
