@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { cacheDirectory, installOnce } from "./install-once.mjs";
 
 export const POSTGRES = "postgresql=18.6";
+export const MYSQL = "mysql-server=9.6.0";
+export const MONGODB = "mongodb=8.3.7";
 export const HELM = "kubernetes-helm=4.2.0";
 
 /** The directory of a program, for a PATH. `program` is a package, "tool=1.2.3" or "tool=1.2.3=BUILD". */

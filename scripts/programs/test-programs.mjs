@@ -2,7 +2,14 @@
 // which the tests find them. The install functions return the first problem as a string, and undefined on success.
 
 import { delimiter, join } from "node:path";
-import { condaDirectory, HELM, installCondaProgram, POSTGRES } from "./conda-programs.mjs";
+import {
+  condaDirectory,
+  HELM,
+  installCondaProgram,
+  MONGODB,
+  MYSQL,
+  POSTGRES,
+} from "./conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./debian-programs.mjs";
 import { buildGoProgram, ENVOY_RATELIMIT, GHZ, goDirectory } from "./go-programs.mjs";
 import { cacheDirectory } from "./install-once.mjs";
@@ -29,6 +36,7 @@ const DEBIAN = {
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
 };
+if (isRelease) DEBIAN.memcached = "memcached";
 
 const CONDA = [
   "actionlint=1.7.12",
@@ -45,7 +53,7 @@ const CONDA = [
   "llama.cpp=9222=cpu*",
   "ollama=0.24.0=cpu*",
 ];
-if (isRelease) CONDA.push("coredns=1.8.4");
+if (isRelease) CONDA.push("coredns=1.8.4", MYSQL, MONGODB);
 
 /** Servers that can stand in for Redis. They are not on the PATH, because some have the same name. */
 const STORES = [
