@@ -2,7 +2,14 @@
 // programs that the chosen benchmarks need.
 
 import { delimiter } from "node:path";
-import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
+import {
+  condaDirectory,
+  installCondaProgram,
+  MONGODB,
+  MYSQL,
+  POSTGRES,
+} from "./programs/conda-programs.mjs";
+import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
 import {
   installBottleneck,
   installEsbuild,
@@ -32,10 +39,25 @@ if (isNamed("clients")) {
   process.env.TIDEGATE_BENCH_LIMITS = pythonDirectory(limits);
 }
 
-if (isNamed("databases")) {
-  const problem = installCondaProgram(POSTGRES);
-  if (problem !== undefined) throw new Error(`PostgreSQL could not be installed: ${problem}.`);
-  process.env.PATH = [condaDirectory(POSTGRES), process.env.PATH].join(delimiter);
+if (isNamed("databases")) addCondaProgram(POSTGRES);
+
+if (isNamed("key-value")) {
+  addCondaProgram(MYSQL);
+  addCondaProgram(MONGODB);
+
+  const problem = downloadPrograms({ memcached: "memcached" });
+  if (problem !== undefined) throw new Error(`Memcached could not be installed: ${problem}.`);
+  addToPath(DEBIAN_BIN);
 }
 
 runWithRedis("bench/src/main.ts", "The benchmarks");
+
+function addCondaProgram(program) {
+  const problem = installCondaProgram(program);
+  if (problem !== undefined) throw new Error(`${program} could not be installed: ${problem}.`);
+  addToPath(condaDirectory(program));
+}
+
+function addToPath(directory) {
+  process.env.PATH = [directory, process.env.PATH].join(delimiter);
+}

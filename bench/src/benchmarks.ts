@@ -21,6 +21,7 @@ import { manyNodesBenchmark } from "./hybrid/many-nodes.ts";
 import { manyUsersBenchmark } from "./hybrid/many-users.ts";
 import { instructionsBenchmark } from "./instructions/benchmark.ts";
 import { jobsBenchmark } from "./jobs/benchmark.ts";
+import { keyValueBenchmark } from "./key-value/benchmark.ts";
 import { largeLogBenchmark } from "./large-log/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { manyKeysBenchmark } from "./memory/many-keys.ts";
@@ -60,6 +61,7 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   realDistanceBenchmark,
   falseDenialsBenchmark,
   databasesBenchmark,
+  keyValueBenchmark,
   manyKeysBenchmark,
   largeLogBenchmark,
   bundleBenchmark,
