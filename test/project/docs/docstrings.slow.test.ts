@@ -54,9 +54,6 @@ const FRAMEWORKS = {
   hono: 'declare const app: import("hono").Hono;',
   koa: 'import Koa from "koa"; const app = new Koa();',
   grpc: 'import * as grpc from "@grpc/grpc-js";',
-  "key-value":
-    'import { test } from "node:test"; import type { Entry, KeyValueDatabase } from "tidegate/key-value";' +
-    "declare const adapter: KeyValueDatabase; const { get, compareAndSet } = adapter;",
 };
 
 const EXPORTED_NAME = /(?<=^export (async )?(function|class|const) )\w+/gm;
