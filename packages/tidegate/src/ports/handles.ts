@@ -61,7 +61,10 @@ export function identityOf(store: Store): string {
 /** @throws TidegateError INVALID_OPTION if the value is no store, or one of another version. */
 export function unwrapStore(store: Store): AnyStore {
   const expected = "a store made by a function such as redisStore() or postgresStore()";
-  const remedy = "for a URL or a client, write redisStore({ url }) or redisStore({ client })";
+  const remedy =
+    asRecord(store).compareAndSet !== undefined
+      ? 'for an adapter, write keyValueStore(adapter), from "tidegate/key-value"'
+      : "for a URL or a client, write redisStore({ url }) or redisStore({ client })";
   return unwrap("store", store, { expected, remedy }) as AnyStore;
 }
 

@@ -1,7 +1,7 @@
 // An adapter with a mistake: testDatabase() finds it, and a wrong result is an outage that names the rule.
 
 import assert from "node:assert/strict";
-import { fixedWindow } from "tidegate";
+import { createLimiter, fixedWindow } from "tidegate";
 import {
   type Change,
   type KeyValueDatabase,
@@ -85,12 +85,19 @@ const SILENT_MISTAKES: Record<string, [Mistake, RegExp]> = {
     }),
     /in one atomic step, but 8 of 8 writes succeeded/,
   ],
+  "throws for a conflict": [
+    (map) => ({
+      compareAndSet: async (key, change) =>
+        (await map.compareAndSet(key, change)) || Promise.reject(new Error("exists")),
+    }),
+    /has thrown "exists"; if this means .* catch it and return false/,
+  ],
   "cuts long values": [
     (map) => ({
       compareAndSet: (key, change) =>
         map.compareAndSet(key, { ...change, value: change.value.slice(0, 255) }).then(Boolean),
     }),
-    /the longest value: get\(\) must return the value of the last successful write/,
+    /"the longest value": get\(\) must return the value of the last successful write/,
   ],
   "cuts keys": [
     (map) => ({
@@ -154,5 +161,7 @@ test("wrong arguments are rejected by name", () => {
     () => open({ get, compareAndSet }, { maxValueBytes: 100 }),
     /maxValueBytes must be .* from 10000/,
   );
+  const withoutStore = { store: { get, compareAndSet } as never, policies: {} };
+  assert.throws(() => createLimiter(withoutStore), /for an adapter, write keyValueStore/);
   assert.throws(() => open({ get, compareAndSet }, { maxBytes: 1 }), /unknown option "maxBytes"/);
 });
