@@ -1010,9 +1010,9 @@ if nextKey or list and list[commandAt] then
                           elseif item == 'watch' then
                             policy.hasThresholds, hasAnyThresholds = true, true
                             at = at + 1
-                          elseif item == 'block' then
-                            policy.blockUs = policies[at + 1]
-                            at = at + 2
+                          elseif type(item) == 'number' then
+                            policy.blockUs = item
+                            at = at + 1
                           else
                             local code = policies[at]
                             local algorithm = F[7](code) -- Algorithms.find
@@ -4087,4 +4087,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script ce94fbd2dd940fd1ec92d485ac53a3b68f5fa033 and "user_script:12", see line 12.
+-- If an error of Redis names the script d685f61df025a52749bb11940e902ec624408c33 and "user_script:12", see line 12.
+-- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

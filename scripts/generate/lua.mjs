@@ -30,9 +30,9 @@ function linkAll() {
   }
 }
 
-/** Returns the library's script.ts, and redis-script.lua, which has the same lines for people. */
+/** Returns the library's script.ts, and redis-script.lua, which has the same lines with the real names. */
 function linkLibraryScript() {
-  const { text, readable } = link(readSources(), MAIN, USAGE);
+  const { short: text, readable } = link(readSources(), MAIN, USAGE);
   const sha = createHash("sha1").update(text).digest("hex");
 
   const module = `// Written by \`npm run generate\` from the files in lua/ and algorithms/. Do not edit.
@@ -52,6 +52,7 @@ export const SCRIPT: Script = {
 
 -- Written by \`npm run generate\`. Do not edit. This note stands last so that each line keeps its number.
 -- If an error of Redis names the script ${sha} and "user_script:12", see line 12.
+-- Redis runs the same lines with short names. In the repository, \`node scripts/lua/locate.mjs 12\` finds their source.
 `;
   return [
     ["packages/tidegate/src/stores/redis/script.ts", module],

@@ -17,7 +17,7 @@ import { assignedIn, isGlobal, local, nameOf, reject, rewrite, substitute, walk 
 const NO_USAGE = { groups: [], rareFiles: [], inlined: [], cached: {} };
 
 /**
- * Returns the script as `text`, and as `readable` with the same lines.
+ * Returns the script in the forms that print() describes.
  * @param files the texts of the Lua files, by path.
  * @param usage tunes the script for speed: which functions are inlined or defined together, and which globals are
  *   cached. See USAGE in sources.mjs.

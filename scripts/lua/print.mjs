@@ -2,7 +2,7 @@
 // Only here is it known which variables are in scope, so it also rejects a function that exceeds Lua's limits.
 
 import { GLOBALS } from "./parse.mjs";
-import { capturedBy, reject, usedIn } from "./tree.mjs";
+import { capturedBy, findAll, reject, usedIn } from "./tree.mjs";
 
 /** Lua's limits for one function. */
 const MAX_LOCALS = 200;
@@ -23,37 +23,72 @@ const PRECEDENCE = new Map(
  */
 const markLabel = (label) => `\0${label}\0`;
 const MARKED_LABEL = /\0(?<label>[^\0]*)\0/g;
+/** In the same way, the file and line of a statement stand before it, between two further control characters. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: they are the marks, because no Lua code contains them.
+const MARKED_SOURCE = /\x01(?<at>[^\x01]*)\x01/g;
 /** The counter, the bound and the step of a `for` loop, or its iterator's state. */
 const HIDDEN_LOOP_LOCALS = 3;
 
-/** Returns the `text` for Redis, and the same lines with indentation and comments. */
+const LETTERS = [..."abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"];
+/** All names of one or two letters. A scope has at most a few hundred variables. */
+const SHORT_NAMES = [
+  ...LETTERS,
+  ...LETTERS.flatMap((first) => LETTERS.map((second) => first + second)),
+].filter((name) => !KEYWORDS.includes(name));
+
+/**
+ * Returns the script in three forms, which have the same lines:
+ * - `readable` has indentation and comments.
+ * - `text` has neither.
+ * - `short` also has the shortest names for its variables.
+ *
+ * For each line, `sources` lists the files and lines from which its statements come.
+ */
 export function print(statements) {
-  const scope = new Scope(new Map(), 0);
-  const lines = statements
-    .flatMap((statement) => printStatement(statement, scope).split("\n"))
-    .map((line) => ({
-      code: line.replaceAll(MARKED_LABEL, ""),
-      labels: Array.from(line.matchAll(MARKED_LABEL), ({ groups }) => groups.label).join(", "),
-    }));
+  const lines = printLines(statements, chooseWrittenName);
+  const toText = (printed) => printed.map(({ code }) => code.trimStart()).join("\n");
   return {
-    text: lines.map(({ code }) => code.trimStart()).join("\n"),
     readable: lines.map(({ code, labels }) => (labels ? `${code} -- ${labels}` : code)).join("\n"),
+    text: toText(lines),
+    short: toText(printLines(statements, chooseShortName)),
+    sources: lines.map(({ sources }) => sources),
   };
 }
+
+function printLines(statements, chooseName) {
+  const scope = new Scope(new Map(), 0, chooseName);
+  return statements
+    .flatMap((statement) => printStatement(statement, scope).split("\n"))
+    .map((line) => ({
+      code: line.replaceAll(MARKED_LABEL, "").replaceAll(MARKED_SOURCE, ""),
+      sources: Array.from(line.matchAll(MARKED_SOURCE), ({ groups }) => groups.at),
+      labels: Array.from(line.matchAll(MARKED_LABEL), ({ groups }) => groups.label).join(", "),
+    }));
+}
+
+/** A name that is taken gets a number: `key2`. */
+function chooseWrittenName(variable, taken) {
+  let { name } = variable;
+  for (let suffix = 2; taken.has(name); suffix += 1) name = `${variable.name}${suffix}`;
+  return name;
+}
+
+const chooseShortName = (_variable, taken) => SHORT_NAMES.find((name) => !taken.has(name));
 
 /** The variables that are visible at a place in the script, with the names under which they are printed. */
 class Scope {
   /** @param localCount the number of variables that the current function has in scope. */
-  constructor(namesByVariable, localCount) {
+  constructor(namesByVariable, localCount, chooseName) {
     this.namesByVariable = namesByVariable;
     this.localCount = localCount;
+    this.chooseName = chooseName;
   }
 
   createInner(localCount = this.localCount) {
-    return new Scope(new Map(this.namesByVariable), localCount);
+    return new Scope(new Map(this.namesByVariable), localCount, this.chooseName);
   }
 
-  /** Brings a variable into scope, and returns its name. A name that is taken gets a number: `key2`. */
+  /** Brings a variable into scope, and returns its name. */
   declare(variable) {
     this.localCount += 1;
     if (this.localCount > MAX_LOCALS) {
@@ -61,9 +96,8 @@ class Scope {
       reject(variable, problem, "Put some into `do … end`");
     }
 
-    const taken = [...GLOBALS, "arg", ...this.namesByVariable.values()];
-    let { name } = variable;
-    for (let suffix = 2; taken.includes(name); suffix += 1) name = `${variable.name}${suffix}`;
+    const taken = new Set([...GLOBALS, "arg", ...this.namesByVariable.values()]);
+    const name = this.chooseName(variable, taken);
     this.namesByVariable.set(variable, name);
     return name;
   }
@@ -194,7 +228,16 @@ function printDefinition(node, scope) {
 function printStatement(node, scope) {
   // Lua would read a leading "(" as a call of the line before.
   const code = printNode(node, scope);
-  return code.startsWith("(") ? `do ${code} end` : code;
+  return markSource(node) + (code.startsWith("(") ? `do ${code} end` : code);
+}
+
+/** A statement that the linker has built has no place of its own. It gets that of its first operation. */
+function markSource(statement) {
+  const { targets = [], values = [], test = [] } = statement;
+  const operands = [targets, values, test];
+  const isOperation = ({ at, type }) => at !== undefined && type !== "name";
+  const at = statement.at ?? findAll(operands, isOperation)[0]?.at;
+  return at === undefined ? "" : `\x01${at}\x01`;
 }
 
 function printIndented(statements, scope) {
@@ -227,7 +270,8 @@ function printIf({ test, body, otherwise }, scope) {
   const block = printBlock(body, scope);
 
   const isElseIf = otherwise.length === 1 && otherwise[0].type === "if";
-  if (isElseIf) return `${head}${block}else${printIf(otherwise[0], scope)}`;
+  if (isElseIf)
+    return `${head}${block}else${markSource(otherwise[0])}${printIf(otherwise[0], scope)}`;
   if (otherwise.length > 0) return `${head}${block}else${printBlock(otherwise, scope)}end`;
 
   const isOneLine = !block.trim().includes("\n");

@@ -4,11 +4,22 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { adaptClient } from "../../packages/tidegate/src/stores/redis/clients/choose-adapter.ts";
 import { createKeyNames } from "../../packages/tidegate/src/stores/redis/protocol/key.ts";
 import { RedisStore } from "../../packages/tidegate/src/stores/redis/redis-store.ts";
 import { SCRIPT, type Script } from "../../packages/tidegate/src/stores/redis/script.ts";
 import type { RedisServer } from "./redis-server.ts";
+
+/** The script with the real names of its variables, by which a patch finds its place. Redis usually gets short ones. */
+export const NAMED_SCRIPT = readFileSync(
+  new URL("../../packages/tidegate/redis-script.lua", import.meta.url),
+  "utf8",
+)
+  .split("\n")
+  .map((line) => line.replace(/(^| )-- .*/, "").trimStart())
+  .join("\n")
+  .trimEnd();
 
 const CLOCK_KEY = "test:clock";
 /** A sorted set of keys, by the millisecond of the manual clock at which they expire. */
@@ -74,7 +85,7 @@ const CLOCK_EDITS = [
     replacement: `call('SET', $<key>, $<value>) ${expireAt("$<key>", "now / 1000 + $<ttlMs>")}`,
   },
 ];
-const MANUAL_SCRIPT = onManualClock(SCRIPT.text);
+const MANUAL_SCRIPT = onManualClock(NAMED_SCRIPT);
 
 /** Returns the script with the manual clock. Its keys expire by that clock too. */
 export function onManualClock(script: string): Script {
@@ -86,11 +97,11 @@ export function onManualClock(script: string): Script {
   return { text, sha: createHash("sha1").update(text).digest("hex") };
 }
 
-const READS_TIME = /local time = (redis\.)?p?call\('TIME'\)/;
+const READS_TIME = /local (?<time>\w+) = (redis\.)?p?call\('TIME'\)/;
 
 /** Right after the script has read TIME, its seconds become 0, and its microseconds the last argument. */
 function withTimeFromArgument(script: string): string {
-  return script.replace(READS_TIME, (read) => `${read} time[1], time[2] = 0, table.remove(ARGV)`);
+  return script.replace(READS_TIME, "$& $<time>[1], $<time>[2] = 0, table.remove(ARGV)");
 }
 
 /**

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
-import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { NAMED_SCRIPT, openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { nameTwins } from "tidegate-test-support/name-twins";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
@@ -14,7 +14,6 @@ import type { StoreProtocol } from "tidegate-test-support/stores";
 import { test } from "vitest";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
-import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 
 const LIMITS = [
   tokenBucket({ capacity: 20, refill: "10/s" }),
@@ -105,7 +104,7 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
 
   let nowUs = Date.UTC(2026, 0, 1) * 1_000;
   const clock = { now: () => nowUs };
-  const script = withVisibleExpiries(SCRIPT.text);
+  const script = withVisibleExpiries(NAMED_SCRIPT);
   const runInBothStages = openObserved(server, clock, "both", script);
   const runInSecondStage = openObserved(server, clock, "second", withoutFirstStage(script));
 

@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
+import { NAMED_SCRIPT } from "tidegate-test-support/manual-redis";
 import { test } from "vitest";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 
@@ -36,12 +37,12 @@ test("the layout and the comments of the files do not change the script", {
   const sources = Object.entries<string>(readSources());
   const reformatted = Object.fromEntries(sources.map(([path, code]) => [path, reformat(code)]));
 
-  assert.equal(link(reformatted, MAIN, USAGE).text, SCRIPT.text);
+  assert.equal(link(reformatted, MAIN, USAGE).short, SCRIPT.text);
 });
 
 test("in the first stage, all functions are inlined and the known tables have become variables", () => {
   const startOfSecondStage = "local F = ";
-  const firstStage = SCRIPT.text.split(startOfSecondStage)[0]!;
+  const firstStage = NAMED_SCRIPT.split(startOfSecondStage)[0]!;
   // The sources keep these in tables. The linker numbers a name that occurs twice, as in `limit2.size` or `state[1]`.
   const fieldOfKnownTable = /\b(limit|state|mode|result)\d*[.[]/;
 

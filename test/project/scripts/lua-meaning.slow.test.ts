@@ -62,7 +62,7 @@ const randomProgram = fc
 
 const textOf = ({ declarations, statements }: Program) => `${declarations}\n${statements}`;
 
-const linkAsFirstStage = (code: string): string => link({ "main.lua": code }, "main.lua").text;
+const linkAsFirstStage = (code: string): string => link({ "main.lua": code }, "main.lua").short;
 
 /** A file belongs to the second stage if main.lua requires it inside a block. */
 function linkAsSecondStage({ declarations, statements }: Program): string {
@@ -70,7 +70,7 @@ function linkAsSecondStage({ declarations, statements }: Program): string {
     "main.lua": "do local Other = require('other') return Other.run() end",
     "other.lua": `local Other = {} ${declarations}\nfunction Other.run() ${statements} end return Other`,
   };
-  return link(files, "main.lua").text;
+  return link(files, "main.lua").short;
 }
 
 /** Wraps a program so that it returns the type and the text of each result. Redis would convert the values. */
