@@ -2,8 +2,8 @@
 // the error of an outage.
 //
 // An adapter does not show when its driver connects, and connecting must not use up the timeout of a check. So the
-// connection counts as opening until the next result: at the first call, after a long idle time, and in a trial after an
-// outage. The timeouts of the callers begin after that.
+// connection counts as opening until the next result: at the first call, after a long idle time, and in a trial after
+// an outage. The timeouts of the callers begin after that.
 
 import { unavailable } from "../../errors.ts";
 import { withResolvers } from "../../platform/es2024.ts";
@@ -18,6 +18,8 @@ import type { Change, Entry, KeyValueDatabase } from "./database.ts";
 /** A driver may never answer. It is safe to go on without the answer, because every write is conditional. */
 export const CALL_LIMIT_MS = 1_000;
 const CONNECT_LIMIT_MS = 3_000;
+/** Further calls wait here, and not in the driver's pool, where their time limit would run out. */
+export const MAX_CALLS_IN_FLIGHT = 64;
 /** HTTP agents and proxies close a connection after five idle seconds or more. */
 const IDLE_US = 4 * SECOND_US;
 
@@ -36,6 +38,8 @@ export class DatabaseClient {
   #openedAt = Number.NEGATIVE_INFINITY;
   #lastResultAt = 0;
   #callsInFlight = 0;
+  /** Each function starts a call that waits for a free place. */
+  readonly #waiting: (() => void)[] = [];
 
   constructor(database: KeyValueDatabase, clock: SteadyClock) {
     this.#database = database;
@@ -79,13 +83,15 @@ export class DatabaseClient {
   }
 
   async #call<Result>(start: () => Promise<Result>): Promise<Result> {
+    if (this.#callsInFlight < MAX_CALLS_IN_FLIGHT) this.#callsInFlight += 1;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+
     const limitMs = this.#opening?.limitMs ?? CALL_LIMIT_MS;
     const { promise, resolve, reject } = withResolvers<Result>();
     const cancelTimer = afterSteps(systemTimer, limitMs, () => {
       reject(new Error(`no answer within ${limitMs} ms`));
     });
 
-    this.#callsInFlight += 1;
     start().then(resolve, reject);
     try {
       const result = await promise;
@@ -106,7 +112,11 @@ export class DatabaseClient {
   }
 
   #endCall(): void {
-    this.#callsInFlight -= 1;
+    // A waiting call takes over the place.
+    const startNext = this.#waiting.shift();
+    if (startNext === undefined) this.#callsInFlight -= 1;
+    else startNext();
+
     this.#lastResultAt = this.#clock.steady();
     if (this.#opening === undefined) return;
 
