@@ -19,7 +19,8 @@ export const loadBuiltinsOnUse = {
   transform(code, id) {
     if (!IN_REDIS_STORE.test(id)) return null;
 
-    const rename = (source, specifier) => (specifier in LAZY_EXPORTS ? `from "${PREFIX}${specifier}"` : source);
+    const rename = (source, specifier) =>
+      specifier in LAZY_EXPORTS ? `from "${PREFIX}${specifier}"` : source;
     return code.replaceAll(/from "(node:\w+)"/g, rename);
   },
 

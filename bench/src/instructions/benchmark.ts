@@ -12,7 +12,7 @@ import { barOf, showCost } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { requireAllowed, TRIAL_LIMIT, verifyLimiter, wasAllowed } from "../verify.ts";
 import { type CountedRedis, startCountedRedis } from "./callgrind.ts";
-import { createSubjects, LIMIT } from "./subjects.ts";
+import { createSubjects, LIMIT, WITH_BLOCK } from "./subjects.ts";
 
 const KEYS = Array.from({ length: 64 }, (_, index) => `user:${index}`);
 /** Calls for each key in one measurement. With 5, a result varied by 3 % between runs. */
@@ -44,6 +44,14 @@ export const instructionsBenchmark: Benchmark = {
           "Tidegate, and the last counts its two calls together. Callgrind counts the instructions, without " +
           "those of the kernel.",
         measurements,
+        bounds: [
+          {
+            title: "thousands of instructions for an allowed check with blockFor",
+            contender: WITH_BLOCK,
+            column: ALONE,
+            atMost: 100,
+          },
+        ],
       };
     } finally {
       restoreTimeouts();

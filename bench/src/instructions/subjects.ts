@@ -28,6 +28,8 @@ export interface Subject {
 /** Large enough that nothing is denied. */
 export const LIMIT = 1_000_000;
 
+export const WITH_BLOCK = "token bucket with blockFor";
+
 export function createSubjects(limit: number): Subject[] {
   const bucket = tokenBucket({ name: "burst", capacity: limit, refill: "10/s" });
   const month = calendarWindow({ name: "month", limit, per: "month" });
@@ -40,6 +42,7 @@ export function createSubjects(limit: number): Subject[] {
     { name: "calendar window", policy: { limits: [month] } },
     { name: "bucket and daily quota", policy: { limits: [bucket, day] } },
     { name: "bucket and monthly quota", policy: { limits: [bucket, month] } },
+    { name: WITH_BLOCK, policy: { limits: [bucket], blockFor: "1m" } },
     {
       name: "sliding log",
       policy: { limits: [slidingLog({ limit: Math.min(limit, 1_000), window: "1m" })] },

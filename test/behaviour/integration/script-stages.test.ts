@@ -108,10 +108,10 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
   const runInBothStages = openObserved(server, clock, "both", script);
   const runInSecondStage = openObserved(server, clock, "second", withoutFirstStage(script));
 
+  const limitLists = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 }).map(nameTwins);
   const policies = fc
-    .shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 })
-    .map(nameTwins)
-    .map((limits) => createPolicy("api", { limits }));
+    .tuple(limitLists, fc.constantFrom({}, { blockFor: "2s" }))
+    .map(([limits, settings]) => createPolicy("api", { limits, ...settings }));
 
   let keyCount = 0;
   const property = fc.property(policies, histories, async (policy, history) => {

@@ -185,6 +185,12 @@ describe("in plain Node", () => {
     assert.equal(stdout, "true\n", "both export the same function burst()");
   });
 
+  test("a cold start loads few files, and none of Node's costly modules", async () => {
+    const { stdout } = await runNode(["cold-start.mjs"]);
+
+    assert.deepEqual(JSON.parse(stdout), { filesInMemory: 2, filesWithRedis: 6, builtins: [] });
+  });
+
   test("an error names the function and the line that threw it", async () => {
     const program = `import { createLimiter } from "tidegate";
     try { createLimiter({ policies: {} }); } catch (error) { console.log(error.stack); }`;

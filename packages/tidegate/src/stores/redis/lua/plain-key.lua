@@ -29,7 +29,8 @@ local PlainKey = {}
 local now = Call.now
 local isInRange, later = Numbers.isInRange, Numbers.later
 
--- A policy is a flat list (policies.lua), which may end with a flag. A limit has at least two items, a flag only one.
+-- A policy is a flat list (policies.lua), which may end with the length of its blocks, or with a flag. That is one
+-- item, and a limit has at least two.
 local function hasMoreLimits(cursor)
   return cursor.limitAt < cursor.lastItemAt
 end
