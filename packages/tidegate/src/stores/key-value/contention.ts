@@ -1,6 +1,6 @@
 // Tells a busy database from one that has failed. The limiter lets calls wait beyond their timeout for a store that
-// keeps answering, because otherwise a flood would switch its own limit off. Here a call may need many answers: it waits
-// behind other calls, loses against other processes, or simply needs several round trips to a distant database.
+// keeps answering, because otherwise a flood would switch its own limit off. Here a call may need many answers: it
+// waits behind other calls, loses against other processes, or simply needs several round trips to a distant database.
 
 import type { SteadyClock } from "../../ports/clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "../../runtime/system.ts";

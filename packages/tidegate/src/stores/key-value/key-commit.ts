@@ -161,8 +161,8 @@ export class KeyCommit {
   }
 
   /**
-   * Waits for a round trip. A timeout bounds the silence of the database, and not the sum of all round trips. So if they
-   * take long, the limiter must see that answers do arrive.
+   * Waits for a round trip. A timeout bounds the silence of the database, and not the sum of all round trips. So if
+   * they take long, the limiter must see that answers do arrive.
    */
   async #step<Result>(roundTrip: Promise<Result>): Promise<Result> {
     const { clock, waits, contention } = this.#context;

@@ -1,5 +1,5 @@
-// A value has the id of each permit, and an id may have 128 characters of any kind. If long ids were stored as they are,
-// a concurrency limit could fill its value long before it is reached. So the store replaces them by a hash.
+// A value has the id of each permit, and an id may have 128 characters of any kind. If long ids were stored as they
+// are, a concurrency limit could fill its value long before it is reached. So the store replaces them by a hash.
 
 import { sha256 } from "../../platform/sha256.ts";
 import type { Command, RecordOptions } from "../../ports/store.ts";

@@ -2,8 +2,8 @@
 -- saves 110,000 of 260,000 instructions. take.lua runs all other takes, with the same results.
 --
 -- A take has one or more parts, each a key with a cost, and takes all of them or none. The client gives it the letter
--- "T" if all its limits are plain and all its costs are above 0. Its policies may have `blockFor`, because only a denial
--- starts a block. It has either no arguments, or those of a reservation: a take whose units are held until it is
+-- "T" if all its limits are plain and all its costs are above 0. Its policies may have `blockFor`, because only a
+-- denial starts a block. It has either no arguments, or those of a reservation: a take whose units are held until it is
 -- settled, and whose answer is kept in a record.
 
 local Call = require('call')
