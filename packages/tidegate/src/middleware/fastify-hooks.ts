@@ -2,7 +2,7 @@
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { hasField } from "../platform/untyped.ts";
-import { reportOnce, type Warn } from "./core/misuse.ts";
+import { reportOnce, type Warn } from "../runtime/misuse.ts";
 
 export type Hook = (
   request: FastifyRequest,

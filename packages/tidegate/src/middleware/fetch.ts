@@ -1,6 +1,6 @@
 // Limits any handler from Request to Response, on any runtime.
 
-import { requireFunction } from "./core/options/options.ts";
+import { requireFunction } from "../options/options.ts";
 import {
   type OwnLimiter,
   type ShortForm,

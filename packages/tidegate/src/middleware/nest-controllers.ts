@@ -2,7 +2,7 @@
 
 import type { Type } from "@nestjs/common";
 import { MetadataScanner, type ModulesContainer, Reflector } from "@nestjs/core";
-import { reportOnce, type Warn } from "./core/misuse.ts";
+import { reportOnce, type Warn } from "../runtime/misuse.ts";
 
 /** The key of the metadata that our decorator `@RateLimit()` writes. */
 export const ROUTE_OPTIONS = "tidegate:route";

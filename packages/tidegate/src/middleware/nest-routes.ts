@@ -10,16 +10,16 @@ import {
 } from "@nestjs/common";
 import { Reflector } from "@nestjs/core";
 import type { Decision } from "../decisions/decision.ts";
+import { denialProblem } from "../decisions/problem-details.ts";
+import { reportOnce } from "../runtime/misuse.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import type { Framework } from "./core/framework.ts";
 import { Guard } from "./core/guard.ts";
 import { PROCEED } from "./core/guard-result.ts";
-import { reportOnce } from "./core/misuse.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { createRoutes, type Defaults } from "./core/options/route-options.ts";
 import { denialPage, PAGE_HEADERS, wantsPage } from "./core/response/denial-page.ts";
-import { denialProblem } from "./core/response/problem-details.ts";
 import { lastDecision } from "./core/visit.ts";
 import { EXPRESS } from "./express-framework.ts";
 import { FASTIFY } from "./fastify-framework.ts";

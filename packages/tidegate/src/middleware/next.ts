@@ -1,7 +1,7 @@
 // "tidegate/next": limits route handlers and the proxy (formerly middleware) of Next.js.
 
 import { TidegateError } from "../errors.ts";
-import { requireFunction } from "./core/options/options.ts";
+import { requireFunction } from "../options/options.ts";
 import {
   type OwnLimiter,
   type ShortForm,

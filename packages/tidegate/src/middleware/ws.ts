@@ -6,12 +6,13 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decisions/decision.ts";
+import { PROBLEM_HEADERS } from "../decisions/problem-details.ts";
+import { requireFunction } from "../options/options.ts";
 import { asRecord } from "../platform/untyped.ts";
+import { reportError } from "../runtime/report-error.ts";
 import { forwardedKey } from "./core/client-key.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
-import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/options/options.ts";
-import { reportError } from "./core/report-error.ts";
-import { PROBLEM_HEADERS } from "./core/response/problem-details.ts";
+import { HEADER_OPTIONS, type HeaderOptions } from "./core/options/options.ts";
 import { type CallGuardOptions, createCallGuard, requireJson } from "./core/sockets/call-guard.ts";
 import { Inbox } from "./core/sockets/inbox.ts";
 import { headersOf, lastDecision } from "./core/visit.ts";

@@ -82,6 +82,20 @@ export function validateFlag(field: FieldName, value: unknown): boolean {
   throw optionError(field, "true or false", value);
 }
 
+/** Like `requireFunction`, for an option that may be left out. */
+export function validateFunction(field: FieldName, value: unknown): void {
+  if (value !== undefined) requireFunction(field, value);
+}
+
+/** @throws TidegateError INVALID_OPTION unless the value is a function. */
+export function requireFunction(field: FieldName, value: unknown): void {
+  if (typeof value !== "function") throw optionError(field, "a function", value);
+}
+
+/** A value, or a function of the request that returns it, also in a promise. */
+export type ByRequest<Value, Arguments extends unknown[]> =
+  Value | ((...of: Arguments) => Value | Promise<Value>);
+
 /** Names of policies and limits. They appear in Redis keys, metric labels and HTTP headers. */
 export const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const NAME_EXPECTED = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter or digit';

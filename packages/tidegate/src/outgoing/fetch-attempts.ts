@@ -1,8 +1,8 @@
 // One attempt of `limitFetch`: it waits until the limiter allows the call, sends it, and pauses its key if the API's
 // response asks for that. A pause holds back all calls with that key. Retries are left to the caller.
 
+import { denialProblem, PROBLEM_HEADERS } from "../decisions/problem-details.ts";
 import type { CheckRequest, KeyRequest, Limiter, Reservation } from "../limiter.ts";
-import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/response/problem-details.ts";
 import { MAX_WAIT_MS } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import type { LimitFetchOptions } from "./options.ts";

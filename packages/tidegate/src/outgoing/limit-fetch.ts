@@ -1,6 +1,6 @@
 // A fetch for somebody else's API: it waits for its turn, follows the API's headers, and retries a denial.
 
-import type { ByRequest } from "../middleware/core/options/options.ts";
+import type { ByRequest } from "../options/options.ts";
 import { systemRandom } from "../runtime/system.ts";
 import { FetchAttempts, type FetchCall, FIRST_BACKOFF_MS } from "./fetch-attempts.ts";
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";

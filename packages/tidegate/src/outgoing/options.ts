@@ -1,8 +1,14 @@
 // The options of limitFetch.
 
 import type { Cost, Limiter } from "../limiter.ts";
-import { type ByRequest, validateFunction } from "../middleware/core/options/options.ts";
-import { optionError, validateNumber, validateOptions, validatePort } from "../options/options.ts";
+import {
+  type ByRequest,
+  optionError,
+  validateFunction,
+  validateNumber,
+  validateOptions,
+  validatePort,
+} from "../options/options.ts";
 import type { Warning } from "../runtime/warnings.ts";
 import type { AnyFetch } from "./fetch-arguments.ts";
 import type { ApiQuota } from "./pauses/stated-quota.ts";

@@ -240,3 +240,11 @@ export function rejectBareNumber(field: string, duration: unknown): void {
     throw requestError(field, suggestUnits(duration), duration);
   }
 }
+
+/** Returns the sorted names of the units that a request takes. A cost that is a plain number names none. */
+export function unitsNeededBy({ cost }: CheckRequest): string[] {
+  return Object.entries(cost ?? {})
+    .filter(([_unit, amount]) => amount)
+    .map(([unit]) => unit)
+    .sort();
+}

@@ -4,12 +4,12 @@
 // and one number. So it gets the key that the decision describes, and `alsoCharged` gets the others.
 
 import type { Decision } from "../../decisions/decision.ts";
+import { isReported } from "../../decisions/keeps-waiting.ts";
 import type { Cost } from "../../limiter.ts";
 import type { WaiterHint } from "../../policy/hints.ts";
 import { costOf } from "../../policy/limit-set.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { PartList } from "../requests/parts.ts";
-import { isReported } from "../waiting/keeps-waiting.ts";
 import { buildListDecision } from "./list-decision.ts";
 
 /** Returns the decision of a call whose stores have answered. Reports it, unless a waiting job will ask again. */

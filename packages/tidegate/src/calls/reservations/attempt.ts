@@ -16,9 +16,9 @@ import { readDurationUs } from "../call-duration.ts";
 import { reportDecision } from "../lists/report-decision.ts";
 import { take } from "../lists/take.ts";
 import type { PartList } from "../requests/parts.ts";
-import { prepareWaiterTake } from "../waiting/turns/queue-positions.ts";
-import { answerWaiter } from "../waiting/waiter-answer.ts";
 import { buildReservation, findPermitTtlUs, type ReservationTerms } from "./build-reservation.ts";
+import { prepareWaiterTake } from "./waiters/queue-positions.ts";
+import { answerWaiter } from "./waiters/waiter-answer.ts";
 
 const DEFAULT_TTL_MS = 60_000;
 

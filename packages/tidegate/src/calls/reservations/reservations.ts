@@ -15,10 +15,10 @@ import type { Awaitable } from "../../ports/awaitable.ts";
 import { untilAborted } from "../abort.ts";
 import type { CallContext } from "../call-context.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
-import { answerGivenUp, type WaiterAnswer } from "../waiting/waiter-answer.ts";
 import { createAttempt, deferBlocks, reportAndBuild, runAttempt } from "./attempt.ts";
 import { reserveProvisionally } from "./provisional.ts";
 import { extend, settle } from "./settlements.ts";
+import { answerGivenUp, type WaiterAnswer } from "./waiters/waiter-answer.ts";
 
 /** The calls for reservations, with the hints that `Limiter` does not show. */
 export interface Reservations extends Pick<Limiter, "settle" | "extend"> {

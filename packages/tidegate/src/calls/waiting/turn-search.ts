@@ -11,20 +11,20 @@
 // Jobs with the same requests are "equal". If several of them ask at once, the oldest gets the first reservation.
 
 import type { Decision } from "../../decisions/decision.ts";
+import { keepsWaiting } from "../../decisions/keeps-waiting.ts";
 import type { Limiter, Requests } from "../../limiter.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import { createGivenUpHint, type ReserveHints, type WaiterHint } from "../../policy/hints.ts";
 import type { Reservations } from "../reservations/reservations.ts";
+import type { WaiterAnswer } from "../reservations/waiters/waiter-answer.ts";
 import { startHeartbeat } from "./heartbeat.ts";
 import { type Job, wakeOnAbort } from "./job.ts";
-import { keepsWaiting } from "./keeps-waiting.ts";
 import type { OpenJobs } from "./open-jobs.ts";
 import type { Reply } from "./queues/calls-in-flight.ts";
 import { timeLeftMs, type Waiter } from "./queues/wait-queue.ts";
 import { requeue } from "./requeue.ts";
 import { type WaitContext, WaitHistory } from "./turns/wait-history.ts";
 import { copyDenial, createOverloadDenial } from "./unasked-denials.ts";
-import type { WaiterAnswer } from "./waiter-answer.ts";
 
 /** The maximum number of waiting jobs in one limiter. Each takes about 2 kB. */
 const MAX_WAITERS = 50_000;

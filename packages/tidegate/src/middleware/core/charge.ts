@@ -8,7 +8,7 @@ import { invalid, show } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
 import type { Grant } from "../../policy/grants/grant-options.ts";
 import { validateCost } from "../../policy/request.ts";
-import { reportOnce, type Warn } from "./misuse.ts";
+import { reportOnce, type Warn } from "../../runtime/misuse.ts";
 import type { AnyOptions } from "./options/options.ts";
 import { optionalValueFor, valueFor } from "./options/per-policy.ts";
 

@@ -4,8 +4,8 @@
 import { addressKey, DEFAULT_IPV6_PREFIX } from "../../options/client-ip.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { forwardedAddress, isProxy, lacksClient } from "../../options/trusted-proxies.ts";
+import { reportOnce, type Warn } from "../../runtime/misuse.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
-import { reportOnce, type Warn } from "./misuse.ts";
 import { visitOf } from "./visit.ts";
 
 /** A client as its framework reports it. */

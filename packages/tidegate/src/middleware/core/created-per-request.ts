@@ -7,7 +7,7 @@
 // first runs after an `await` is not detected, which is better than a false warning.
 
 import { setNewest } from "../../platform/collections.ts";
-import { reportOnce, type Warn } from "./misuse.ts";
+import { reportOnce, type Warn } from "../../runtime/misuse.ts";
 
 const STREAK_FOR_WARNING = 3;
 const MAX_STREAKS = 32;

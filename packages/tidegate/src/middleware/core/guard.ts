@@ -7,13 +7,14 @@
 
 import { TidegateError } from "../../errors.ts";
 import type { Cost } from "../../limiter.ts";
+import type { ByRequest } from "../../options/options.ts";
 import { validateCost } from "../../policy/request.ts";
 import { chargeFromOptions, createCharge, validateKey } from "./charge.ts";
 import { watchCreation } from "./created-per-request.ts";
 import { Decider, isServiceClient } from "./decider.ts";
 import type { Framework } from "./framework.ts";
 import { type GuardResult, toError } from "./guard-result.ts";
-import type { AnyOptions, ByRequest, KeyFunction, MiddlewareSettings } from "./options/options.ts";
+import type { AnyOptions, KeyFunction, MiddlewareSettings } from "./options/options.ts";
 import { distinguishesPolicies, rejectSharedOptions, valueFor } from "./options/per-policy.ts";
 import { policyList, validatePolicy, validateSettings } from "./options/settings.ts";
 import { beginVisit } from "./visit.ts";

@@ -4,8 +4,8 @@
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter } from "../../limiter.ts";
 import { sharedSymbol } from "../../platform/shared-by-copies.ts";
+import { reportOnce, type Warn } from "../../runtime/misuse.ts";
 import type { Charge } from "./charge.ts";
-import { reportCountedTwice, type Warn } from "./misuse.ts";
 import type { MiddlewareSettings } from "./options/options.ts";
 import { combineHeaders, type DecisionHeaders } from "./response/combined-headers.ts";
 
@@ -91,4 +91,12 @@ function findPolicyChargedTwice(
 
 function paidRequestsOf({ charges }: MiddlewareCheck): Charge["request"][] {
   return charges.map(({ request }) => request).filter(({ cost }) => cost !== 0);
+}
+
+function reportCountedTwice(warn: Warn, policy: string): void {
+  const message =
+    `The policy "${policy}" counted one request twice under the same key, so callers get half of its limit. ` +
+    "The middleware is mounted twice on the path of that request, for instance on the application and on a route: " +
+    "remove one of them, or give each its own policy.";
+  reportOnce(warn, "TIDEGATE_COUNTED_TWICE", message, policy);
 }

@@ -2,7 +2,7 @@
 // providers, so that their SDKs show its message and retry at the right time.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { denialProblem } from "../../middleware/core/response/problem-details.ts";
+import { denialProblem } from "../../decisions/problem-details.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
 
 /**

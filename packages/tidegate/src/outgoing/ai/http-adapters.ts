@@ -1,8 +1,7 @@
 // Budgets for calls to language models at the level of HTTP: a `fetch`, and a middleware for Anthropic's client. Both
 // recognise the API by its path, reserve an estimate, and read the actual usage while the response passes through.
 
-import { validateFunction } from "../../middleware/core/options/options.ts";
-import { validateWord } from "../../options/options.ts";
+import { validateFunction, validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
 import { APIS, NO_MODEL_PATH, OLLAMA_PATH } from "./apis/apis.ts";
 import { Budget } from "./budget.ts";

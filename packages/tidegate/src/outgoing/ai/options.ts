@@ -1,13 +1,14 @@
 // The options of a budget for calls to language models, and their validation. All adapters share them.
 
 import type { KeyRequest, Limiter, PolicyDescription } from "../../limiter.ts";
-import { type ByRequest, validateFunction } from "../../middleware/core/options/options.ts";
 import {
+  type ByRequest,
   didYouMean,
   joinWords,
   MAX_UNITS,
   optionError,
   positiveInteger,
+  validateFunction,
   validateNumber,
   validateOptions,
   validatePort,

@@ -1,7 +1,7 @@
 // Passes the warnings and errors of a model budget to the application. None of them fails a call.
 
-import { type MisuseCode, reportOnce } from "../../middleware/core/misuse.ts";
-import { reportError } from "../../middleware/core/report-error.ts";
+import { type MisuseCode, reportOnce } from "../../runtime/misuse.ts";
+import { reportError } from "../../runtime/report-error.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import type { BudgetOptions } from "./options.ts";
 

@@ -1,8 +1,8 @@
 // Warns about servers of language models whose token usage is missing or contradicts the response. Their calls are
 // still charged, but less exactly, and the application can usually mend that with a setting.
 
-import type { MisuseCode } from "../../middleware/core/misuse.ts";
 import { show } from "../../options/problem.ts";
+import type { MisuseCode } from "../../runtime/misuse.ts";
 import type { ResponseTally } from "./response-tally.ts";
 
 export interface Discrepancy {

@@ -7,9 +7,9 @@
 // 3. for a denial, an exponential backoff.
 
 import type { KeyRequest, Limiter } from "../../limiter.ts";
-import { reportOnce } from "../../middleware/core/misuse.ts";
-import { reportError } from "../../middleware/core/report-error.ts";
 import { getOrCreate, setNewest } from "../../platform/collections.ts";
+import { reportOnce } from "../../runtime/misuse.ts";
+import { reportError } from "../../runtime/report-error.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import type { LimitFetchOptions } from "../options.ts";
 import { nowMs, parseDurationOption } from "../time.ts";

@@ -9,7 +9,7 @@
 
 import type { CheckRequest, Cost, ScheduleOptions } from "../../../limiter.ts";
 import { withResolvers } from "../../../platform/es2024.ts";
-import type { WaiterAnswer } from "../waiter-answer.ts";
+import type { WaiterAnswer } from "../../reservations/waiters/waiter-answer.ts";
 
 /** A job, with the arguments of its call. */
 export interface QueuedJob {

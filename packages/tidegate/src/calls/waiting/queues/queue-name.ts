@@ -7,7 +7,7 @@
 
 import { countedKey } from "../../../policy/counted-key.ts";
 import { hasGrants } from "../../../policy/grants/carried-grants.ts";
-import { type CheckRequest, validateKey } from "../../../policy/request.ts";
+import { type CheckRequest, unitsNeededBy, validateKey } from "../../../policy/request.ts";
 import { stringifyLimits } from "../../../policy/request-limits.ts";
 
 export function queueNameOf(request: CheckRequest): string {
@@ -27,12 +27,4 @@ export function keyOfQueue(name: string): string {
 /** Returns the same for the queues of a valid request. */
 export function keyOfRequest({ policy = "", key }: CheckRequest): string {
   return `${policy}:${countedKey(key)}`;
-}
-
-/** Returns the sorted names of the units that a request takes. A cost that is a plain number names none. */
-export function unitsNeededBy({ cost }: CheckRequest): string[] {
-  return Object.entries(cost ?? {})
-    .filter(([_unit, amount]) => amount)
-    .map(([unit]) => unit)
-    .sort();
 }

@@ -5,9 +5,10 @@
 // it can follow (forecast.ts). The forecast lasts until a job asks again, or until a job that it has counted leaves.
 
 import type { Decision } from "../../../decisions/decision.ts";
+import type { Step } from "../../reservations/waiters/denying-step.ts";
 import type { Sleeper } from "../sleeper.ts";
 import type { QueuedJob } from "./calls-in-flight.ts";
-import { Forecast, type Step } from "./forecast.ts";
+import { Forecast } from "./forecast.ts";
 
 /** A forecast visits every waiter. To bound that work, the next one is delayed by this much for each of them. */
 const COOLDOWN_PER_WAITER_US = 100;

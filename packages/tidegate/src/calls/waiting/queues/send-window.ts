@@ -12,9 +12,9 @@
 
 import { findDeniedIndex } from "../../../decisions/combine.ts";
 import type { Cost } from "../../../limiter.ts";
-import type { WaiterAnswer } from "../waiter-answer.ts";
+import { MAX_ROOM, type Room, relativeCost } from "../../reservations/waiters/room.ts";
+import type { WaiterAnswer } from "../../reservations/waiters/waiter-answer.ts";
 import { CallsInFlight, type QueuedJob, type Reply } from "./calls-in-flight.ts";
-import { MAX_ROOM, type Room, relativeCost } from "./room.ts";
 
 /**
  * If a timer fires up to this much late, the next gap counts from when the call was due, so that the pace holds. A fast

@@ -2,8 +2,6 @@
 
 import type { Limit } from "../../../algorithms/algorithms.ts";
 import type { Cost, Limiter } from "../../../limiter.ts";
-import { optionError } from "../../../options/options.ts";
-import type { FieldName } from "../../../options/problem.ts";
 import type { TrustedProxies } from "../../../options/trusted-proxies.ts";
 import type { Grant } from "../../../policy/grants/grant-options.ts";
 import type { Warning } from "../../../runtime/warnings.ts";
@@ -14,10 +12,6 @@ import type { ByPolicy } from "./per-policy.ts";
 export type KeyFunction<Request> = (
   request: Request,
 ) => string | number | bigint | undefined | Promise<string | number | bigint | undefined>;
-
-/** A value, or a function of the request that returns it, also in a promise. */
-export type ByRequest<Value, Arguments extends unknown[]> =
-  Value | ((...of: Arguments) => Value | Promise<Value>);
 
 /** Options of every middleware. `Name` is the union of the limiter's policy names. */
 export interface CommonOptions<Request, Name extends string = string> {
@@ -89,14 +83,4 @@ export interface MiddlewareSettings {
   readonly ipv6Prefix: number;
   readonly trustProxy: TrustedProxies;
   readonly warn: (warning: Warning) => void;
-}
-
-/** Like `requireFunction`, for an option that may be left out. */
-export function validateFunction(field: FieldName, value: unknown): void {
-  if (value !== undefined) requireFunction(field, value);
-}
-
-/** @throws TidegateError INVALID_OPTION unless the value is a function. */
-export function requireFunction(field: FieldName, value: unknown): void {
-  if (typeof value !== "function") throw optionError(field, "a function", value);
 }

@@ -2,7 +2,7 @@
 // its own. It runs after the response, so its mistakes can no longer fail the request. They become warnings.
 
 import { show } from "../../../options/problem.ts";
-import { reportOnce, type Warn } from "../misuse.ts";
+import { reportOnce, type Warn } from "../../../runtime/misuse.ts";
 
 /** A function that returns true for a refund. With a list of policies: one for each policy that may be refunded. */
 export type RefundWhen<Test, Name extends string = string> =

@@ -2,14 +2,19 @@
 
 import type { Limiter } from "../../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../../options/client-ip.ts";
-import { MAX_UNITS, optionError, validateOptions } from "../../../options/options.ts";
+import {
+  MAX_UNITS,
+  optionError,
+  validateFunction,
+  validateOptions,
+} from "../../../options/options.ts";
 import { invalid, show } from "../../../options/problem.ts";
 import { validateTrustProxy } from "../../../options/trusted-proxies.ts";
 import { hasField } from "../../../platform/untyped.ts";
 import { MAX_LIST_REQUESTS, validateCost } from "../../../policy/request.ts";
 import { emitWarning } from "../../../runtime/warnings.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "../response/rate-limit-headers.ts";
-import { type AnyOptions, type MiddlewareSettings, validateFunction } from "./options.ts";
+import type { AnyOptions, MiddlewareSettings } from "./options.ts";
 import { isTable, PER_POLICY } from "./per-policy.ts";
 
 const CALLBACKS = ["skip", "onDenied", "onWarning"];

@@ -5,15 +5,19 @@ import { slidingWindow } from "../../../algorithms/sliding-window/definition.ts"
 import { registerShortForm } from "../../../calls/dashboard-handle.ts";
 import { createLimiter } from "../../../create-limiter.ts";
 import type { Limiter } from "../../../limiter.ts";
-import { optionError, validateName, validateOptions } from "../../../options/options.ts";
+import {
+  optionError,
+  requireFunction,
+  validateName,
+  validateOptions,
+} from "../../../options/options.ts";
 import { invalid, withoutPolicyPath } from "../../../options/problem.ts";
 import { hasField } from "../../../platform/untyped.ts";
 import type { OnStoreFailure, PolicyOptions } from "../../../policy/policy-options.ts";
 import type { Store } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
-import type { Warn } from "../misuse.ts";
+import type { Warn } from "../../../runtime/misuse.ts";
 import { countedKey } from "../visit.ts";
-import { requireFunction } from "./options.ts";
 import { COMMON_OPTIONS } from "./settings.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */

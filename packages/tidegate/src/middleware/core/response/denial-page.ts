@@ -2,7 +2,7 @@
 // a problem document in JSON (RFC 9457).
 
 import type { Decision } from "../../../decisions/decision.ts";
-import { denialProblem, PROBLEM_HEADERS, retryAdvice } from "./problem-details.ts";
+import { denialProblem, PROBLEM_HEADERS, retryAdvice } from "../../../decisions/problem-details.ts";
 
 export const PAGE_HEADERS = { ...PROBLEM_HEADERS, "Content-Type": "text/html; charset=utf-8" };
 

@@ -3,15 +3,15 @@
 // returns from `onDenied` to replace it.
 
 import type { Decision } from "../../../decisions/decision.ts";
+import { denialProblem } from "../../../decisions/problem-details.ts";
 import { MAX_WAIT_MS } from "../../../options/duration.ts";
+import { reportError } from "../../../runtime/report-error.ts";
 import type { ManualExchange, RequestOutcome } from "../exchange.ts";
 import type { Framework } from "../framework.ts";
 import { Guard } from "../guard.ts";
 import { PROCEED } from "../guard-result.ts";
 import type { CommonOptions, ProxyOptions } from "../options/options.ts";
 import type { RefundWhen } from "../options/refund-when.ts";
-import { reportError } from "../report-error.ts";
-import { denialProblem } from "../response/problem-details.ts";
 
 /** The reason that a client receives. It never contains the key or the message of an error. */
 export interface Denial {

@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
 import { test } from "vitest";
-import { denialProblem } from "../../../../src/middleware/core/response/problem-details.ts";
+import { denialProblem } from "../../../../src/decisions/problem-details.ts";
 import { createGuardedLimiter, limits, POLICIES } from "../guarded-limiter.ts";
 
 const IN_MEMORY_LIMIT = 100;

@@ -7,10 +7,9 @@
 import { MAX_WAIT_MS } from "../../../options/duration.ts";
 import { countedKey } from "../../../policy/counted-key.ts";
 import { HEAD_START_MS, MAX_KEEP_MS, type WaiterHint } from "../../../policy/hints.ts";
-import { validateId } from "../../../policy/request.ts";
+import { unitsNeededBy, validateId } from "../../../policy/request.ts";
 import type { CallPart, TakeWaiter } from "../../../ports/store.ts";
 import type { PartList } from "../../requests/parts.ts";
-import { unitsNeededBy } from "../queues/queue-name.ts";
 
 /** For a waiter that has no competitors. It keeps no position, but a leaky bucket must still treat it as a waiter. */
 const LONE_WAITER: TakeWaiter = { id: "", waitedUs: 0, headStartUs: 0 };

@@ -1,9 +1,9 @@
 // Warns about middlewares and outgoing calls that are set up wrongly but seem to work. Each mistake is reported once,
 // with its remedy. Nothing here changes a decision or stops a request.
 
-import { getOrCreate } from "../../platform/collections.ts";
-import { guardOnWarning } from "../../runtime/hooks.ts";
-import type { Warning } from "../../runtime/warnings.ts";
+import { getOrCreate } from "../platform/collections.ts";
+import { guardOnWarning } from "./hooks.ts";
+import type { Warning } from "./warnings.ts";
 
 /** Codes of the warnings. docs/troubleshooting.md explains each. */
 export type MisuseCode =
@@ -40,12 +40,4 @@ export function reportOnce(warn: Warn, code: MisuseCode, message: string, subjec
 
   sent.add(id);
   guardOnWarning(warn)({ code, message });
-}
-
-export function reportCountedTwice(warn: Warn, policy: string): void {
-  const message =
-    `The policy "${policy}" counted one request twice under the same key, so callers get half of its limit. ` +
-    "The middleware is mounted twice on the path of that request, for instance on the application and on a route: " +
-    "remove one of them, or give each its own policy.";
-  reportOnce(warn, "TIDEGATE_COUNTED_TWICE", message, policy);
 }

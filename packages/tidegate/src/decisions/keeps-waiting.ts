@@ -1,8 +1,8 @@
 // A job in schedule() calls `reserve` again and again, so most of its denials are not final. The job and `reserve` both
 // use this rule to tell which denial ends the wait. Normally, only that one is reported to the telemetry.
 
-import { type Decision, isCounted } from "../../decisions/decision.ts";
-import type { WaiterHint } from "../../policy/hints.ts";
+import type { WaiterHint } from "../policy/hints.ts";
+import { type Decision, isCounted } from "./decision.ts";
 
 /** Whether a waiting job asks again after this decision. */
 export function keepsWaiting(

@@ -3,23 +3,23 @@
 //
 // A part is one counter that the call touches: that of a policy, a unit and a key.
 
-import { findDeniedIndex } from "../../decisions/combine.ts";
-import { type Decision, isCounted } from "../../decisions/decision.ts";
-import type { Reservation } from "../../limiter.ts";
-import type { WaiterHint } from "../../policy/hints.ts";
-import { denies } from "../../ports/parts.ts";
-import type { Random } from "../../ports/random.ts";
-import type { CallPart, Outcome } from "../../ports/store.ts";
-import { reportDecision } from "../lists/report-decision.ts";
-import { peekParts } from "../lists/take.ts";
-import type { PartList } from "../requests/parts.ts";
+import { findDeniedIndex } from "../../../decisions/combine.ts";
+import { type Decision, isCounted } from "../../../decisions/decision.ts";
+import type { Reservation } from "../../../limiter.ts";
+import type { WaiterHint } from "../../../policy/hints.ts";
+import { denies } from "../../../ports/parts.ts";
+import type { Random } from "../../../ports/random.ts";
+import type { CallPart, Outcome } from "../../../ports/store.ts";
+import { reportDecision } from "../../lists/report-decision.ts";
+import { peekParts } from "../../lists/take.ts";
+import type { PartList } from "../../requests/parts.ts";
 import {
   buildEmptyReservation,
   buildReservation,
   type ReservationTerms,
-} from "../reservations/build-reservation.ts";
-import { findDenyingStep, type Step } from "./queues/forecast.ts";
-import { measureRoom, type Room } from "./queues/room.ts";
+} from "../build-reservation.ts";
+import { findDenyingStep, type Step } from "./denying-step.ts";
+import { measureRoom, type Room } from "./room.ts";
 
 // A job that had to yield to an older one backs off. Three numbers bound that pause:
 

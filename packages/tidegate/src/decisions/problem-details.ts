@@ -1,8 +1,8 @@
 // The body of a denial: a problem document (RFC 9457). It never contains the key, which may be secret or personal, nor
 // the address of the store.
 
-import { type Decision, isBlocked, isCounted } from "../../../decisions/decision.ts";
-import { MAX_WAIT_MS } from "../../../options/duration.ts";
+import { MAX_WAIT_MS } from "../options/duration.ts";
+import { type Decision, isBlocked, isCounted } from "./decision.ts";
 
 export const PROBLEM_MEDIA_TYPE = "application/problem+json";
 

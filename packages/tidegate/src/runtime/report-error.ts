@@ -1,6 +1,6 @@
 // Reports errors that no caller can receive, such as one in the handler of a socket's message.
 
-import { logError } from "../../runtime/warnings.ts";
+import { logError } from "./warnings.ts";
 
 /** Passes an error to the application's `onError`, or logs it. Never rejects, because that would end the process. */
 export async function reportError<Request>(
