@@ -9,6 +9,7 @@ import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { startRestFront, TOKEN } from "tidegate-test-support/rest-front";
 import {
   ADA,
   fakeDate,
@@ -21,7 +22,6 @@ import {
 } from "tidegate-test-support/side-by-side";
 import { afterAll, beforeAll, beforeEach, test, vi } from "vitest";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
-import { startRestFront, TOKEN } from "../runtimes/rest-front.ts";
 
 const wrapper = await importWrapper("docs/coming-from/upstash-ratelimit.md");
 const require = usePackages("@upstash/ratelimit@2.2.3", "@upstash/redis@1.41.1");
@@ -35,12 +35,7 @@ let redis: RedisServer;
 let front: Awaited<ReturnType<typeof startRestFront>>;
 beforeAll(async () => {
   redis = await startRedis();
-  // Only the Redis of Upstash has this flag of scripts.
-  const withoutUpstashFlag = (arg: unknown) =>
-    String(arg).replace("#!lua flags=allow-key-locking", "");
-  const call = (command: string, args: unknown[]) =>
-    redis.client.call(command, args.map(withoutUpstashFlag));
-  front = await startRestFront({ client: { call } } as never);
+  front = await startRestFront(redis);
 });
 beforeEach(() => redis.client.flushall());
 afterAll(() => Promise.all([front.stop(), redis.stop()]));

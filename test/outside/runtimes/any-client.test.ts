@@ -19,13 +19,13 @@ import {
   startRedis,
   startRedisCluster,
 } from "tidegate-test-support/redis-server";
+import { startRestFront, TOKEN } from "tidegate-test-support/rest-front";
 import { protocolOf } from "tidegate-test-support/stores";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { afterAll, beforeAll, describe, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
-import { startRestFront, TOKEN } from "./rest-front.ts";
 
 const LIBRARIES = ["@upstash/redis@1.41.1", "@valkey/valkey-glide@2.5.3", "@types/bun@1.4.5"];
 const [UPSTASH, BUN_STORE, GLIDE_STORE] = codeBlocks("docs/redis-clients.md").map(

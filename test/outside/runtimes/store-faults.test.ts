@@ -11,6 +11,7 @@ import { durableObjectStore } from "tidegate/cloudflare";
 import { redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { startRestFront } from "tidegate-test-support/rest-front";
 import { type TestContext, test } from "vitest";
 import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/network.ts";
 import { REDIS_CAUSES } from "../../behaviour/store-faults/redis-causes.ts";
@@ -18,7 +19,6 @@ import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
 import { faultSuite } from "../../behaviour/store-faults/suite.ts";
 import { serveIsolates } from "./isolates.ts";
 import { bin, install, project, run, serveWorker, WORKERD } from "./project.ts";
-import { startRestFront } from "./rest-front.ts";
 
 await install(WORKERD, ["@upstash/redis@1.41.1", "pg@8.23.1"]);
 const { Redis } = createRequire(join(project, "package.json"))("@upstash/redis");

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import type { RedisServer } from "tidegate-test-support/redis-server";
+import type { RedisServer } from "./redis-server.ts";
 
 export const TOKEN = "the-token";
 
@@ -17,7 +17,7 @@ export async function startRestFront({ client }: RedisServer, token = TOKEN) {
       }
       if (request.url !== "/") throw new Error("ERR this server has no pipelines");
 
-      const reply = await client.call(command!, args);
+      const reply = await client.call(command!, args.map(removeUpstashFlag));
       const isBase64 = request.headers["upstash-encoding"] === "base64";
       response.end(JSON.stringify({ result: isBase64 ? inBase64(reply) : reply }));
     } catch (error) {
@@ -32,6 +32,11 @@ export async function startRestFront({ client }: RedisServer, token = TOKEN) {
     port: (server.address() as AddressInfo).port,
     stop: () => server.close().closeAllConnections(),
   };
+}
+
+/** The scripts of @upstash/ratelimit have a flag that only the Redis of Upstash accepts. */
+function removeUpstashFlag(arg: unknown): string {
+  return String(arg).replace("#!lua flags=allow-key-locking", "");
 }
 
 function inBase64(reply: unknown): unknown {
