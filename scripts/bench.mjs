@@ -15,6 +15,7 @@ import {
   installEsbuild,
   installH2load,
   installPeers,
+  installUpstash,
 } from "./programs/peers.mjs";
 import { installPythonPackage, pythonDirectory } from "./programs/python-packages.mjs";
 import { ensurePackages } from "./setup/packages.mjs";
@@ -29,7 +30,8 @@ ensurePackages();
 const peers = runsDefaults || isNamed("service", "frontends", "latency") ? installPeers() : {};
 if (runsDefaults || isNamed("jobs")) peers.bottleneck = installBottleneck();
 if (isNamed("against")) peers.h2load = installH2load();
-if (isNamed("bundle")) peers.esbuild = installEsbuild();
+if (runsDefaults || isNamed("bundle", "against")) peers.esbuild = installEsbuild();
+if (runsDefaults || isNamed("cold-start", "against")) Object.assign(peers, installUpstash());
 process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(peers);
 
 if (isNamed("clients")) {

@@ -8,6 +8,7 @@ import { broadcastBenchmark } from "./broadcast/benchmark.ts";
 import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { clientsBenchmark } from "./clients/benchmark.ts";
+import { coldStartBenchmark } from "./cold-start/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
 import { everydayLimitsBenchmark } from "./everyday-limits/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
@@ -53,6 +54,8 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   latencyBenchmark,
   sizeBenchmark,
   startBenchmark,
+  coldStartBenchmark,
+  bundleBenchmark,
 ];
 
 /** These run only by name, and write to pages in docs/measurements. */
@@ -64,6 +67,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   keyValueBenchmark,
   manyKeysBenchmark,
   largeLogBenchmark,
-  bundleBenchmark,
   clientsBenchmark,
 ];

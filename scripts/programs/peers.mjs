@@ -10,6 +10,8 @@ import { cacheDirectory, installOnce } from "./install-once.mjs";
 const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.21.0";
 const BOTTLENECK = "bottleneck@2.19.5";
+const UPSTASH_CLIENT = "@upstash/redis@1.41.1";
+const UPSTASH_LIMITER = "@upstash/ratelimit@2.2.3";
 const ESBUILD = "esbuild@0.28.2";
 
 /** Installs each program that this machine can install. The rate limiters also get their `version`. */
@@ -51,6 +53,16 @@ export function installBottleneck() {
   return { ...installNpmPackage(BOTTLENECK, "bottleneck"), version: versionOf(BOTTLENECK) };
 }
 
+export function installUpstash() {
+  return {
+    "@upstash/redis": installNpmPackage(UPSTASH_CLIENT, "@upstash/redis"),
+    "@upstash/ratelimit": {
+      ...installNpmPackage(UPSTASH_LIMITER, "@upstash/ratelimit"),
+      version: versionOf(UPSTASH_LIMITER),
+    },
+  };
+}
+
 function installGoProgram(specifier, program) {
   const problem = buildGoProgram(specifier);
   return toResult(problem, join(goDirectory(specifier), program));
@@ -72,5 +84,5 @@ function installNpmPackage(specifier, entry) {
 
 const toResult = (problem, path) => (problem === undefined ? { path } : { problem });
 
-/** Returns "1.2.3" for "tool@1.2.3" and for "tool@v1.2.3". */
-const versionOf = (specifier) => specifier.split(/@v?/)[1];
+/** Returns "1.2.3" for "tool@1.2.3", "tool@v1.2.3" and "@scope/tool@1.2.3". */
+const versionOf = (specifier) => specifier.split(/@v?/).at(-1);

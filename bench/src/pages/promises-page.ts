@@ -89,6 +89,13 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
       "must need no more processor time than envoyproxy/ratelimit, and its latency must stay close to that " +
       "service's. See [the tests](tables.md#service-at-3000-requests-a-second).",
   },
+  "cold-start": {
+    title: "A cold start takes little processor time",
+    text:
+      "A serverless function loads the library in each cold start. That may take only a small multiple of the " +
+      "time that other limiters need, and the Lua script must stay small. A ratio within 10 % of its target " +
+      "counts as met. See [the test](cold-start.md).",
+  },
 };
 
 /** Returns the page. */

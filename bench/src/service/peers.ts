@@ -11,6 +11,8 @@ type ProgramName =
   | "ghz"
   | "esbuild"
   | "bottleneck"
+  | "@upstash/redis"
+  | "@upstash/ratelimit"
   | "throttlecrab"
   | "gubernator"
   | "envoyproxy/ratelimit";
