@@ -12,13 +12,14 @@ import { BURST_LIMITS } from "../jobs/workloads.ts";
 import { type Contender, STARTS, startContender, verifyContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { describeCheckout, entryPointOf, HERE, NO_SLOWER } from "./checkout.ts";
+import { entryPointOf, HERE, NO_SLOWER } from "./checkout.ts";
 import { type GrpcSubject, measureGrpc, measureManyKeys, measureStart } from "./grpc.ts";
+import { runBundle, runColdStart, runScript } from "./loading.ts";
+import { type Names, namesOf, TITLE } from "./names.ts";
 
 const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
 const CONCURRENCY = 1_024;
 
-const TITLE = "this checkout ÷ the other one";
 const NODE_CPU = "Node CPU per request";
 
 const ALGORITHMS = [
@@ -42,6 +43,9 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "express-redis": (path, names, effort) => runServer(EXPRESS, path, names, effort),
   hybrid: runHybrid,
   jobs: runJobs,
+  "cold-start": runColdStart,
+  script: runScript,
+  bundle: runBundle,
 };
 
 /**
@@ -58,21 +62,6 @@ export function createAgainstBenchmark(path: string, parts: readonly string[]): 
       for (const part of parts.length > 0 ? parts : Object.keys(PARTS))
         yield* [await PARTS[part]!(path, names, effort)].flat();
     },
-  };
-}
-
-interface Names {
-  readonly here: string;
-  readonly there: string;
-  readonly again: string;
-}
-
-function namesOf(path: string): Names {
-  const there = describeCheckout(path);
-  return {
-    here: `this checkout (${describeCheckout(HERE)})`,
-    there: `the other one (${there})`,
-    again: `the other one again (${there})`,
   };
 }
 
