@@ -253,6 +253,12 @@ describe("with bundlers", () => {
     assert.doesNotMatch(files.join(), /\/(hybrid|central|gossip|redis|rows|sql)\//);
   });
 
+  test("a bundle has no constant that the application does not need", async () => {
+    const { stdout } = await runNode(["bundle-error.mjs"]);
+
+    assert.deepEqual(JSON.parse(stdout), ["BRAND", "TidegateError"]);
+  });
+
   test("trap 30: an application bundled into one file starts with Redis", {
     skip: withoutRedis,
   }, async (t) => {
