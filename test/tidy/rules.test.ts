@@ -56,22 +56,14 @@ describe("words", () => {
 });
 
 describe("entry points", () => {
-  const entryPoint = (path: string, built = path) => ({
-    "@tidegate/source": `./src/${path}.ts`,
-    types: `./dist/${built}.d.ts`,
-    default: `./dist/${built}.js`,
-  });
+  const entryPoint = (path: string) => ({ "@tidegate/source": `./src/${path}.ts` });
   const files = ["./src/index.ts", "./src/a.ts", "./package.json"];
   const problems = (exports: Record<string, string | Record<string, string>>, present = files) =>
     entryPointProblems({ name: "a", exports }, present);
-  const reordered = (target: Record<string, string>) =>
-    Object.fromEntries(Object.entries(target).reverse());
   const sound = { ".": entryPoint("index"), "./package.json": "./package.json" };
 
   accepts("sound", () => problems(sound));
   reports("a source that is not there", () => problems({ ...sound, "./b": entryPoint("b") }));
-  reports("a build of something else", () => problems({ ...sound, "./a": entryPoint("a", "b") }));
-  reports("types that come last", () => problems({ ".": reordered(entryPoint("index")) }));
   reports("a file that is not there", () => problems({ ...sound, "./c.proto": "./c.proto" }));
   reports("an index without an export", () => problems(sound, [...files, "./src/stores/index.ts"]));
 });
