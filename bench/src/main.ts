@@ -80,9 +80,7 @@ async function runWhole(): Promise<void> {
     process.exit(1);
   }
   writePages(HERE, WHOLE_RUN, run);
-  console.log(
-    "docs/benchmarks.md, its charts and tables, and the ratios in README.md are written.",
-  );
+  console.log("docs/benchmarks.md, its charts and its tables are written.");
 }
 
 async function runOne(benchmark: Benchmark): Promise<Section[]> {

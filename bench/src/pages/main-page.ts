@@ -1,5 +1,4 @@
-// The text of docs/benchmarks.md, and the table of README.md. Words such as "ahead" follow from the
-// figures.
+// The text of docs/benchmarks.md. Words such as "ahead" follow from the figures.
 
 import type { Answer, Comparison, Run } from "../benchmark.ts";
 import { type Chart, describeChart } from "../report/chart.ts";
@@ -59,25 +58,6 @@ export function ratiosChart(answers: readonly Answer[]): Chart {
     }),
     isRatios: true,
   };
-}
-
-/** Returns a table of the leading ratios, the best one for each further limiter, and all losses. */
-export function readmeTable(answers: readonly Answer[]): string {
-  const { leading, others } = comparisonsOf(answers);
-  const isShown = (comparison: Comparison) =>
-    comparison.ratio < 1 ||
-    [...leading, ...others].find(({ other }) => other === comparison.other) === comparison;
-  const rows = [...leading, ...others.filter(isShown)].map(
-    ({ work, other, ratio }) => `| ${work} | ${formatRatio(ratio)} ${other} |`,
-  );
-  return ["| work | Tidegate is |", "|---|---|", ...rows].join("\n");
-}
-
-function formatRatio(ratio: number): string {
-  if (ratio < 1 - NOISE) return `${Math.round(100 * (1 - ratio))} % slower than`;
-  return ratio > 1 + NOISE
-    ? `${Number(ratio.toPrecision(2))} times as fast as`
-    : "about as fast as";
 }
 
 function comparisonsOf(answers: readonly Answer[]) {

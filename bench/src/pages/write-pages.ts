@@ -8,17 +8,15 @@ import { foldVerdicts, linkToVerdicts, sectionToMarkdown } from "../report/markd
 import { replacePart } from "../report/page.ts";
 import type { Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
-import { mainPage, ratiosChart, readmeTable } from "./main-page.ts";
+import { mainPage, ratiosChart } from "./main-page.ts";
 import { promisesPage } from "./promises-page.ts";
 import { requireGroups, tablesPage } from "./tables-page.ts";
 
 const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
-const README_PART = "ratios";
 
 /** Checks that the handwritten pages have their places, before a run takes its time. @throws if one is missing. */
 export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
   requireGroups(benchmarks);
-  withPart(root, "README.md", README_PART, "");
   for (const { name, page, excerpt } of benchmarks) {
     if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
     if (excerpt !== undefined) withPart(root, excerpt.path, name, "");
@@ -49,7 +47,6 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
       linkToVerdicts,
     );
   }
-  write(root, "README.md", withPart(root, "README.md", README_PART, readmeTable(answers)));
 }
 
 /** Writes the tables of a benchmark to their place in its handwritten page, and its excerpt to its guide. */
