@@ -59,17 +59,17 @@ class AsyncCore:
         pause = _Pause()
         steps = self._core.find_turn(body, max_wait, wake=pause.interrupt, abandon=self._core.abandon)
         # The first step joins the queue. It runs here, because threads would change the order of the jobs.
-        next(steps)
+        step = advance(steps)
 
-        while True:
-            step = await self._run_step(body, steps)
-            if isinstance(step, Decision):
-                return step
+        while not isinstance(step, Decision):
             try:
-                await pause.sleep(step)
+                if step > 0:
+                    await pause.sleep(step)
             except BaseException:
                 steps.close()
                 raise
+            step = await self._run_step(body, steps)
+        return step
 
     async def to_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Like asyncio.to_thread(), for a function that calls the service and reserves nothing."""

@@ -73,8 +73,9 @@ class Job:
     def find_turn(self) -> Steps:
         """Return a reservation, or a denial."""
         try:
-            self._queues.line_up(self._waiter)
-            yield 0  # so that the caller can move the remaining steps to other threads
+            wait = self._queues.line_up(self._waiter)
+            # The step ends here even if the job need not wait, so that the caller can move the rest to other threads.
+            yield 0 if self._queues.is_closed else self._pause_in_queue(wait)
             return (yield from self._call_until_decided())
         finally:
             self._queues.leave(self._waiter)
@@ -116,7 +117,10 @@ class Job:
             is_too_late = waiter.final_denial is not None or self._time_left() == 0
             if is_too_late:
                 return queue
-            yield min(wait, self._time_left(), UNTIL_WOKEN_SECONDS)
+            yield self._pause_in_queue(wait)
+
+    def _pause_in_queue(self, wait: float) -> float:
+        return min(wait, self._time_left(), UNTIL_WOKEN_SECONDS)
 
     def _give_up(self, queue: WaitQueue) -> Decision | None:
         """Leave the queue. Report and return the denial that ends the job, or return None if there is none yet."""

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Self
 
-from .._requests import Cost, Json, cost_of, requests_in
+from .._requests import Cost, Json, cost_of
 from .._results import denied_index
 from .reply import Reply
 from .waiter import Waiter
@@ -20,6 +20,8 @@ class Sender:
     body: Json
     request_index: int
     """Which request of the body belongs to the job's queue."""
+    cost: Cost
+    """The cost of that request."""
     wake: Callable[[], object]
     is_waiting: bool = False
     """Whether its own call has ended, and it sleeps until it can take a reply."""
@@ -28,11 +30,8 @@ class Sender:
     @classmethod
     def for_job(cls, waiter: Waiter, body: Json) -> Self:
         index = waiter.index_in(waiter.queue) if waiter.queue else 0
-        return cls(arrival=waiter.arrival, body=body, request_index=index, wake=waiter.wake)
-
-    @property
-    def cost(self) -> Cost:
-        return cost_of(requests_in(self.body)[self.request_index])
+        cost = cost_of(waiter.requests[index])
+        return cls(arrival=waiter.arrival, body=body, request_index=index, cost=cost, wake=waiter.wake)
 
 
 class SendWindow:
@@ -60,7 +59,7 @@ class SendWindow:
     def time_until_send(self, cost: Cost) -> float:
         """Return the seconds until a job may call beside the others; infinity if that depends on a further answer."""
         with self._lock:
-            return self._size.time_until_send([cost, *(sender.cost for sender in self._in_order())])
+            return self._size.time_until_send([cost, *(sender.cost for sender in self._senders.values())])
 
     def enter(self, sender: Sender) -> None:
         """Count the call that a job is about to make."""
@@ -107,8 +106,10 @@ class SendWindow:
 
     def _wake_oldest(self) -> None:
         """Wake the oldest job if it waits for its reply. A needless wake would cut short its pause after a denial."""
-        oldest = next(iter(self._in_order()), None)
-        if oldest and oldest.reply and oldest.is_waiting:
+        if not self._senders:
+            return
+        oldest = self._senders[min(self._senders)]
+        if oldest.reply and oldest.is_waiting:
             oldest.is_waiting = False
             oldest.wake()
 
@@ -122,4 +123,4 @@ class SendWindow:
             self._size.shrink(was_alone=len(self._senders) <= 1)
 
     def _in_order(self) -> list[Sender]:
-        return sorted(self._senders.values(), key=lambda sender: sender.arrival)
+        return [self._senders[arrival] for arrival in sorted(self._senders)]
