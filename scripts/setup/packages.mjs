@@ -48,7 +48,7 @@ export function ensurePackages() {
   ensure("all");
 }
 
-/** Like ensurePackages(), without the tools that only tests and builds need. */
+/** Like ensurePackages(), without the packages that only tests, builds, benchmarks and examples need. */
 export function ensureServicePackages() {
   ensure("service");
 }

@@ -95,6 +95,21 @@ testRule("commands and files quoted in documents exist", documents, (_path, text
   commandProblems(text, referable),
 );
 
+// `npm start` installs the `dependencies` of every workspace. A filter does not help: npm would still install the
+// frameworks among them, because they are optional peers of the library.
+test("the workspaces of the benchmarks, examples and tests have only devDependencies", () => {
+  const workspaces: string[] = JSON.parse(read("package.json")).workspaces;
+
+  for (const folder of workspaces.filter((path) => !path.startsWith("packages/"))) {
+    const names = Object.keys(manifestOf(folder).dependencies ?? {});
+    assert.deepEqual(
+      names,
+      [],
+      `npm start would install these: make them devDependencies of ${folder}`,
+    );
+  }
+});
+
 // The scripts install with `npm install --no-save`, which would hide a lock file that is out of date.
 test("package-lock.json has the dependencies of each package.json", () => {
   const locked = JSON.parse(read("package-lock.json")).packages;

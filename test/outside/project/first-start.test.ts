@@ -92,16 +92,20 @@ test("a killed install heals, and two starts at once install only the service, o
   // Stands for a half-written file, which the next install must remove.
   writeFileSync(inClone("node_modules/pino/left-over"), "");
 
+  const port = await freePort();
   // A second service on the same database would refuse to start.
   const services = await Promise.all([
-    startService(),
+    startService({ TIDEGATE_ADMIN_PORT: String(port) }),
     startService({ TIDEGATE_DATA_DIRECTORY: inClone("other-data") }),
   ]);
 
   const output = services.map((service) => service.output).join("");
   assert.deepEqual(output.match(/^Installing .*/gm), ["Installing the service with npm ..."]);
-  for (const name of ["pino/left-over", "@nestjs/core", "@biomejs/biome", "typescript"])
+  const tools = ["@nestjs/core", "@biomejs/biome", "typescript"];
+  const ofBenchmarksAndExamples = ["rate-limiter-flexible", "express", "socket.io"];
+  for (const name of ["pino/left-over", ...tools, ...ofBenchmarksAndExamples])
     assert.equal(existsSync(inClone(`node_modules/${name}`)), false, name);
+  await assertServesDashboard(port);
   await Promise.all(services.map((service) => service.stop()));
 });
 
@@ -115,7 +119,13 @@ test("an old Node runs the service on the pinned one, which survives the install
 
   assert.equal(code, 0, output);
   assert.equal(unpackedAt(), unpackedAtFirst, "the packages of the service were left alone");
-  for (const path of ["@nestjs/core", "typescript", "node/bin/node", ".cache/kept"])
+  for (const path of [
+    "@nestjs/core",
+    "typescript",
+    "rate-limiter-flexible",
+    "node/bin/node",
+    ".cache/kept",
+  ])
     assert.ok(existsSync(inClone(`node_modules/${path}`)), path);
   await assertServesDashboard(port);
   await service.stop();
