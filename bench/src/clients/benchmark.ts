@@ -1,4 +1,5 @@
 // Processor time and latency of a check from Python and Go, beside `limits` and redis_rate, which call Redis directly.
+// A last table has the cost and the rate of Python's `schedule`.
 // A driver reads lines of a contender's name, the checks in flight and a time in milliseconds. It prints a Slice each.
 // With 0 in flight, it sends one check for the trial instead, and prints whether that was allowed.
 
@@ -10,7 +11,7 @@ import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { HERE } from "../against/checkout.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
-import type { Measurement, Section } from "../report/section.ts";
+import { figure, type Measurement, type Section } from "../report/section.ts";
 import { median, percentile } from "../report/statistics.ts";
 import { TRIAL_LIMIT, verifyLimiter } from "../verify.ts";
 
@@ -28,6 +29,12 @@ const CLIENTS = [
   },
   { title: "Python's Client", language: "python", prefix: "", peer: "limits", loads: [1] },
   { title: "Go", language: "go", prefix: "", peer: "redis_rate", loads: [32, 4, 1] },
+] as const;
+
+const PYTHON_JOBS = [
+  { title: "Client, one job at a time", name: "job", inFlight: 1 },
+  { title: "AsyncClient, one job at a time", name: "async-job", inFlight: 1 },
+  { title: "AsyncClient, 256 jobs at once", name: "async-job", inFlight: 256 },
 ] as const;
 
 type Language = "python" | "go";
@@ -69,7 +76,9 @@ export const clientsBenchmark: Benchmark = {
       await driver.run(ours.name, 8, 10 * effort.sliceMs);
       for (const inFlight of loads) yield await measure(title, contenders, inFlight, effort);
     }
+    yield await measurePythonJobs(urls, effort);
   },
+  excerpt: { path: "docs/calls.md", format: formatJobRates },
 };
 
 function createPolicy(perHour: number) {
@@ -157,4 +166,55 @@ async function measure(
     measurements,
     comparator: peer,
   };
+}
+
+/** Runs empty jobs of `schedule` under a limit that always has room. */
+async function measurePythonJobs(
+  urls: readonly string[],
+  { rounds, sliceMs }: Effort,
+): Promise<Section> {
+  await verifyClients("python", ["job", "async-job"], urls);
+  using driver = startDriver("python", urls, "api");
+
+  const measurements: Measurement[] = [];
+  for (const { title, name, inFlight } of PYTHON_JOBS) {
+    // This run only warms up the client and the service.
+    await driver.run(name, inFlight, 5 * sliceMs);
+
+    const cpuUsPerJob: number[] = [];
+    const rates: number[] = [];
+    for (let round = 0; round < rounds; round += 1) {
+      const startedMs = performance.now();
+      const { cpuUs, latenciesUs } = await driver.run(name, inFlight, sliceMs);
+      const seconds = (performance.now() - startedMs) / 1_000;
+      cpuUsPerJob.push(cpuUs / latenciesUs.length);
+      rates.push(latenciesUs.length / seconds);
+    }
+
+    measurements.push({
+      contender: title,
+      unit: "µs",
+      values: cpuUsPerJob,
+      columns: [{ title: "jobs", unit: "per second", value: median(rates) }],
+    });
+  }
+  return {
+    title: "Jobs of `schedule` in Python",
+    how: "The jobs are empty and share one key, whose limit always has room. Each calls `reserve` and `settle`.",
+    valuesTitle: "in the caller",
+    measurements,
+  };
+}
+
+/** Puts the rates of the last table into a sentence. */
+function formatJobRates(sections: readonly Section[]): string {
+  const [sync, async, manyAtOnce] = PYTHON_JOBS.map(({ title }) => {
+    const { value } = figure(sections.at(-1)!, title, "jobs");
+    return value.toLocaleString("en", { maximumSignificantDigits: 2 });
+  });
+  const day = new Date().toISOString().slice(0, 10);
+  return (
+    `On ${day}, \`npm run bench -- clients\` ran about ${sync} empty jobs a second through \`Client\`, ` +
+    `one at a time. \`AsyncClient\` ran ${async} one at a time, and ${manyAtOnce} with many jobs waiting.`
+  );
 }

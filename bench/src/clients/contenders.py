@@ -17,12 +17,27 @@ peer = limits.strategies.FixedWindowRateLimiter(limits.storage.RedisStorage(redi
 storage = limits.aio.storage.RedisStorage(f"async+{redis}", implementation="redispy")
 async_peer = limits.aio.strategies.FixedWindowRateLimiter(storage)
 client, async_client = Client(url, timeout=30), AsyncClient(url, timeout=30)
-keys = itertools.cycle(f"user:{number}" for number in range(1000))
+user_keys = itertools.cycle(f"user:{number}" for number in range(1000))
+MAX_WAIT_SECONDS = 10  # too short for a refill, so the trial ends with a denial
+
+
+def run_job(key):
+    with client.schedule(policy, key, max_wait=MAX_WAIT_SECONDS) as decision:
+        return decision
+
+
+async def run_async_job(key):
+    async with async_client.schedule(policy, key, max_wait=MAX_WAIT_SECONDS) as decision:
+        return decision
+
+
 CONTENDERS = {
     "peer": lambda key: peer.hit(limit, key),
     "tidegate": lambda key: client.check(policy, key),
     "async-peer": lambda key: async_peer.hit(limit, key),
     "async-tidegate": lambda key: async_client.check(policy, key),
+    "job": run_job,
+    "async-job": run_async_job,
 }
 
 
@@ -40,6 +55,8 @@ async def check_once(name):
 
 async def measure(name, in_flight, seconds):
     check, is_async, latencies = CONTENDERS[name], name.startswith("async"), []
+    # Jobs share one key, so that they wait in one queue.
+    keys = itertools.repeat(name) if name.endswith("job") else user_keys
     before, end = time.process_time(), time.monotonic() + seconds
 
     async def work():
