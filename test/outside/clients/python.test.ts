@@ -71,6 +71,8 @@ describe("the Python client", { concurrent: true }, () => {
     await runTool("ruff", "format", "--no-cache", "--diff");
   });
 
+  test("has no circle of imports", () => runTestFile("python-imports.py"));
+
   test("has the habits of Python", () => runTestFile("python-habits.py"));
 
   test("keeps its reservations right if a call is interrupted or wrong", () =>

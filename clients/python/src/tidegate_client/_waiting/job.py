@@ -108,7 +108,7 @@ class Job:
         waiter = self._waiter
         while True:
             wait = self._queues.line_up(waiter)
-            queue = waiter.queue  # line_up() may have moved the job
+            queue = self._queues.queue_of(waiter)  # line_up() may have moved the job
             if wait == 0 or queue is None:
                 return None
 
@@ -128,7 +128,7 @@ class Job:
         denial = queue.denial if waiter.final_denial is None else waiter.final_denial
         self._queues.leave(waiter)
         if denial is not None:
-            self._report_denial(waiter.request_in(queue), denial)
+            self._report_denial(waiter.request_in(queue.name), denial)
         return denial
 
     def _report_denial(self, request: Json, denial: Decision) -> None:
@@ -139,7 +139,7 @@ class Job:
 
     def _wait_for_planned_call(self) -> Generator[float, None, None]:
         """Hold back an early call to a distant service, because it would only be denied."""
-        while queue := self._waiter.queue:
+        while queue := self._queues.queue_of(self._waiter):
             delay = queue.delay_before_call(self._waiter)
             if not 0 < delay < self._time_left():
                 return

@@ -20,7 +20,7 @@ from .waiter import QueueName, Waiter
 class WaitQueues:
     """Moves jobs between queues, under one lock. A queue exists only while it has jobs.
 
-    Only a job itself changes its `waiter.queue`, so it may read that field without the lock.
+    Only a job itself changes its queue, so it may call queue_of() without the lock.
     """
 
     def __init__(self) -> None:
@@ -53,15 +53,20 @@ class WaitQueues:
             self._admit(waiter, with_older_jobs)
             return 0
 
+    def queue_of(self, waiter: Waiter) -> WaitQueue | None:
+        """Return the queue that a job is in, if any."""
+        return self._queues[waiter.queue_name] if waiter.queue_name else None
+
     def window_of(self, waiter: Waiter) -> SendWindow:
         """Return the send window of a job's queue. A job that has left its queue calls alone, in an empty window."""
-        return waiter.queue.window if waiter.queue else SendWindow(self._lock)
+        queue = self.queue_of(waiter)
+        return queue.window if queue else SendWindow(self._lock)
 
     def begin_call(self, waiter: Waiter, window: SendWindow, sender: Sender) -> None:
         """Count the call that a job is about to make, and let the next job follow if there is room."""
         with self._lock:
             window.enter(sender)
-            if queue := waiter.queue:
+            if queue := self.queue_of(waiter):
                 follower = queue.next_to_send()
                 if follower and queue.time_until_send(follower) < math.inf:
                     follower.wake()
@@ -77,7 +82,8 @@ class WaitQueues:
     def share_denial(self, first: Waiter, reply: Reply) -> None:
         """Also end the equal jobs right behind a job that gives up. Otherwise each would call only to be denied."""
         denial = reply.decision
-        if not first.queue or denial.retry_after is None:
+        queue = self.queue_of(first)
+        if not queue or denial.retry_after is None:
             return
         # Held units may return at any moment, and the denial of a list has parts that belong to this job alone.
         applies_to_others = not denial.only_held and not denial.parts
@@ -86,22 +92,23 @@ class WaitQueues:
 
         allowed_at = reply.sent_at + denial.retry_after
         with self._lock:
-            for waiter in first.queue.behind(first):
+            for waiter in queue.behind(first):
                 if waiter.deadline >= allowed_at or waiter.requests != first.requests:
                     return
                 waiter.end_with(replace(denial, crossed=[]))
 
     def plan_next_call(self, waiter: Waiter, reply: Reply) -> float:
         """Plan the next call of a job's queue, and return the seconds until then."""
-        return waiter.queue.plan_next_call(waiter, reply) if waiter.queue else 0
+        queue = self.queue_of(waiter)
+        return queue.plan_next_call(waiter, reply) if queue else 0
 
     def leave(self, waiter: Waiter) -> None:
         """Remove a job from its queue, if it is in one."""
         with self._lock:
-            queue = waiter.queue
+            queue = self.queue_of(waiter)
             if queue is None:
                 return
-            waiter.queue = None
+            waiter.queue_name = None
             queue.remove(waiter)
             if not queue.waiters:
                 del self._queues[queue.name]
@@ -121,16 +128,17 @@ class WaitQueues:
     def _admit(self, waiter: Waiter, with_older_jobs: list[WaitQueue]) -> None:
         """Prepare the call of a job that nothing holds up. It needs a queue, so that later jobs line up behind it."""
         name = with_older_jobs[0].name if with_older_jobs else waiter.queue_names[0]
-        queue = waiter.queue or self._move(waiter, name)
+        queue = self.queue_of(waiter) or self._move(waiter, name)
         queue.resume()
 
     def _move(self, waiter: Waiter, name: QueueName) -> WaitQueue:
-        if waiter.queue and waiter.queue.name == name:
-            return waiter.queue
+        if waiter.queue_name == name:
+            return self._queues[name]
 
         self.leave(waiter)
         if name not in self._queues:
             self._queues[name] = WaitQueue(name, SendWindow(self._lock))
-        waiter.queue = self._queues[name]
-        waiter.queue.add(waiter)
-        return waiter.queue
+        queue = self._queues[name]
+        waiter.queue_name = name
+        queue.add(waiter)
+        return queue

@@ -29,7 +29,7 @@ class Sender:
 
     @classmethod
     def for_job(cls, waiter: Waiter, body: Json) -> Self:
-        index = waiter.index_in(waiter.queue) if waiter.queue else 0
+        index = waiter.index_in(waiter.queue_name) if waiter.queue_name else 0
         cost = cost_of(waiter.requests[index])
         return cls(arrival=waiter.arrival, body=body, request_index=index, cost=cost, wake=waiter.wake)
 

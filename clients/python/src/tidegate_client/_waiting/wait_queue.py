@@ -116,7 +116,7 @@ class WaitQueue:
         ahead = self.next_to_send()
         if self.denial is not None or (ahead is not None and ahead < waiter):
             return math.inf
-        return self.window.time_until_send(cost_of(waiter.request_in(self)))
+        return self.window.time_until_send(cost_of(waiter.request_in(self.name)))
 
     def plan_next_call(self, waiter: Waiter, reply: Reply) -> float:
         """Plan the next call after a job's reply, and return the time until then."""
@@ -147,5 +147,5 @@ class WaitQueue:
 
     def _units_of(self, waiter: Waiter) -> int:
         """Return the cost of a job at this key. A cost by unit counts as 1."""
-        cost = cost_of(waiter.request_in(self))
+        cost = cost_of(waiter.request_in(self.name))
         return cost if isinstance(cost, int) else 1

@@ -2,13 +2,9 @@
 
 import itertools
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from .._requests import Json
 from .._results import Decision
-
-if TYPE_CHECKING:
-    from .wait_queue import WaitQueue
 
 QueueName = tuple[object, ...]
 
@@ -31,19 +27,20 @@ class Waiter:
         self.deadline = deadline
         self.wake = wake
         self.arrival = next(_arrivals)
-        self.queue: WaitQueue | None = None
+        self.queue_name: QueueName | None = None
+        """The queue that it is in now."""
         self.final_denial: Decision | None = None
 
     def __lt__(self, other: "Waiter") -> bool:
         return self.arrival < other.arrival
 
-    def index_in(self, queue: "WaitQueue") -> int:
+    def index_in(self, queue_name: QueueName) -> int:
         """Return the index of the request that belongs to a queue."""
-        return self.queue_names.index(queue.name)
+        return self.queue_names.index(queue_name)
 
-    def request_in(self, queue: "WaitQueue") -> Json:
+    def request_in(self, queue_name: QueueName) -> Json:
         """Return the request that belongs to a queue."""
-        return self.requests[self.index_in(queue)]
+        return self.requests[self.index_in(queue_name)]
 
     def end_with(self, denial: Decision) -> None:
         """Make the job give up, because its turn would come after its deadline."""
