@@ -1,6 +1,6 @@
 // A plugin for the library's build. An application's bundler drops a file of ours that is not used, but within a file
-// it keeps each constant whose value might have a side effect, such as `defineAlgorithm({ … })`. Our files are large, so
-// an application that needs only the client would get all algorithms. This plugin marks such values as pure.
+// it keeps each constant whose value might have a side effect, such as `defineAlgorithm({ … })`. Our files are large,
+// so an application that needs only the client would get all algorithms. This plugin marks such values as pure.
 
 /** A bundler can tell by itself that a value with one of these forms has no side effect. */
 const PLAIN_VALUES = [

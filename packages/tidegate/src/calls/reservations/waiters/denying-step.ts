@@ -1,5 +1,5 @@
-// Finds the rate of the limit that has denied a job of schedule(). Its wait queue forecasts from it when the jobs behind
-// it can start (forecast.ts). The service sends these numbers to its clients.
+// Finds the rate of the limit that has denied a job of schedule(). Its wait queue forecasts from it when the jobs
+// behind it can start (forecast.ts). The service sends these numbers to its clients.
 
 import { type Decision, isCounted } from "../../../decisions/decision.ts";
 import type { CallPart } from "../../../ports/store.ts";
