@@ -26,7 +26,7 @@ if (example === undefined) {
   process.exit(isUnknown ? 2 : 0);
 }
 
-// The README names the demo, so it must start soon. The packages of the service include all that it needs.
+// docs/failures.md names the demo, so it must start soon. The packages of the service include all that it needs.
 if (wanted === "demo") ensureServicePackages();
 else ensurePackages();
 

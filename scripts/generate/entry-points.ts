@@ -1,5 +1,5 @@
 // Completes the entry points of a package.json. An export of code names its TypeScript file, and everything else
-// follows from that file's path. So `"./login": "./src/login/index.ts"` is all that a new entry point needs.
+// follows from that file's path. So `"./login": "./src/login/index.ts"` is all that one writes there.
 
 /** An export is a file, or a file for each condition. */
 export type ExportTarget = string | Readonly<Record<string, string>>;
