@@ -253,6 +253,13 @@ describe("with bundlers", () => {
     assert.doesNotMatch(files.join(), /\/(hybrid|central|gossip|redis|rows|sql)\//);
   });
 
+  test("the entry points that need no Node bundle for a browser", async () => {
+    const subpaths = ["", "/fetch", "/hono", "/next", "/login", "/ai", "/key-value", "/cloudflare"];
+    const specifiers = ["tidegate-client", ...subpaths.map((subpath) => `tidegate${subpath}`)];
+
+    await runNode(["bundle-for-browser.mjs", ...specifiers]);
+  });
+
   test("a bundle has no constant that the application does not need", async () => {
     const { stdout } = await runNode(["bundle-error.mjs"]);
 
