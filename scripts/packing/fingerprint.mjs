@@ -21,8 +21,6 @@ const WORKSPACE_INPUTS = [
   "package.json",
   "tsconfig.build.json",
   "npm-readme.md",
-  "scenarios",
-  "scenario.schema.json",
 ];
 /** These environment variables decide where the links in a package's README lead. */
 const LINK_VARIABLES = ["GITHUB_SERVER_URL", "GITHUB_REPOSITORY", "GITHUB_REF_NAME"];

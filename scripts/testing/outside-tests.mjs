@@ -30,6 +30,7 @@ export const BY_CHANGE = {
   "packages/control/": ["dashboard/"],
   "packages/dashboard-agent/": ["dashboard/"],
   "packages/envoy-quota/": ["proxies/envoy-quota"],
+  "packages/replay/": ["project/install", "deploy/image"],
   "packages/server/dashboard/": ["dashboard/"],
   "packages/server/proto/": ["clients/"],
   "packages/server/src/calls/": ["clients/fields"],

@@ -1,6 +1,6 @@
 // A problem of a file: an error message that says how to fix it, and its position.
 
-/** A problem of a configuration or a scenario, ready to print. */
+/** A problem of a configuration, ready to print. */
 export interface FileProblem {
   /** A whole sentence, without the position. It contains no passwords. */
   readonly message: string;

@@ -50,7 +50,6 @@ const EXPECTED = [
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(c?js|lua)$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/LICENSES\.txt$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
-  /^opt\/tidegate\/packages\/server\/dist\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
   /^opt\/tidegate\/packages\/server\/(tidegate\.(example\.yaml|schema\.json)|(admin-)?openapi\.json)$/,
   // Their dependencies, with only code, data and licences.
   /^opt\/tidegate\/node_modules\/tidegate$/,
@@ -211,15 +210,21 @@ test("the volume keeps a block for the next container, also with a token and tra
 test("every command works", async (t) => {
   await serve(t);
   const example = "/opt/tidegate/packages/server/tidegate.example.yaml";
+  const log = join(directory, "log.csv");
+  writeFileSync(log, "ms,key\n0,a\n1,a\n");
+  const options = { mounts: { "/tmp/log.csv": log } };
   const commands = [
     "--version",
     "check api user:42",
     `config check ${example}`,
-    "simulate failover",
+    `simulate /tmp/log.csv --policy api --config ${example}`,
   ];
 
   for (const command of commands) {
-    const { code, output } = await runToEnd([image.process.args[0]!, ...command.split(" ")]);
+    const { code, output } = await runToEnd(
+      [image.process.args[0]!, ...command.split(" ")],
+      options,
+    );
     assert.equal(code, 0, `${command}: ${output}`);
   }
 });

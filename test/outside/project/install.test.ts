@@ -69,8 +69,9 @@ test("the packed library runs the first program, and the service needs one more 
     assert.equal(await terminal.run("node first.mjs"), block("allowed, 1 left"));
 
     await terminal.run(block("tidegate-server-"));
-    assert.match(await terminal.run("npx --no-install tidegate simulate --list"), /redis-killed/);
-    assert.match(await terminal.run("npx --no-install tidegate simulate regions"), /Allowed/);
+    await terminal.write("log.csv", "ms,key\n0,a\n1,a\n");
+    const replay = 'tidegate simulate log.csv --limit "fixed-window limit=1 window=1m"';
+    assert.match(await terminal.run(`npx --no-install ${replay}`), /Denied: 1 of 2 requests/);
     assert.equal(await terminal.run("ls -d node_modules/tidegate*/ | wc -l"), "2\n");
   }));
 

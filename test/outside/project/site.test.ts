@@ -297,10 +297,7 @@ test("the overview of the reference leads to each public entry point", async (t)
     .map((path) => `tidegate${path.slice(1)}`);
 
   const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
-  assert.deepEqual(
-    listed.sort(),
-    [...names, "tidegate-client", "tidegate-dashboard-agent", "tidegate-simulator"].sort(),
-  );
+  assert.deepEqual(listed.sort(), [...names, "tidegate-client", "tidegate-dashboard-agent"].sort());
 });
 
 /** Copies what the build of the reference needs, and returns the folder. */

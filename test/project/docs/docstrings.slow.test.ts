@@ -36,7 +36,6 @@ const GLOBALS = `declare global {
   const decision: import("tidegate").Decision;
   const reservation: import("tidegate").Reservation;
   const transport: import("tidegate/gossip").HttpTransport;
-  const report: import("tidegate-simulator").Report;
   const provider: { getMeter(name: string): import("tidegate/opentelemetry").OpenTelemetryMeter };
   const env: { COUNTS: import("tidegate/cloudflare").ObjectBinding };
   const waitUntil: (work: Promise<unknown>) => void;

@@ -166,7 +166,6 @@ describe("in plain Node", () => {
       "tidegate/ai",
       "tidegate/login",
       "tidegate/opentelemetry",
-      "tidegate-simulator",
       "tidegate/internal/options",
       "tidegate-server",
       "proto",
@@ -280,8 +279,12 @@ describe("the service and its command", () => {
     const { version } = readManifest(root, "packages/server");
     assert.ok((await npx("--version")).stdout.trim().endsWith(version));
     await npx("config", "check", "node_modules/tidegate-server/tidegate.example.yaml");
-    assert.match((await npx("simulate", "--list")).stdout, /^ {2}redis-killed /m);
-    assert.match((await npx("simulate", "attacker")).stdout, /Allowed ÷ ideal, attacker +1\.000/);
+
+    writeFileSync(join(consumer, "log.csv"), "ms,key\n0,a\n1,a\n");
+    const limit = "fixed-window limit=1 window=1m";
+    const replay = await npx("simulate", "log.csv", "--limit", limit, "--html", "log.html");
+    assert.match(replay.stdout, /Denied: 1 of 2 requests/);
+    assert.match(readFileSync(join(consumer, "log.html"), "utf8"), /<figure><svg/);
 
     const wrong = "wrong.yaml";
     writeFileSync(join(consumer, wrong), "policies:\n  api:\n    limits: []\n");

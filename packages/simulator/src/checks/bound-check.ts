@@ -3,7 +3,7 @@
 // have a bound on each node, and "allow" has none.
 
 import type { RunSetup } from "../measure/run-setup.ts";
-import type { CheckResult } from "../reports/report.ts";
+import type { CheckResult } from "../report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import {
   judgeCentral,

@@ -7,7 +7,7 @@
 
 import type { Units } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
-import type { CheckResult } from "../reports/report.ts";
+import type { CheckResult } from "../report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { roundUs, spreadUs, thinningPeriodUs } from "./gossip-spans.ts";

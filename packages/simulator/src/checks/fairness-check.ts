@@ -2,7 +2,7 @@
 // share of each node. Source: Jain, Chiu, Hawe, "A quantitative measure of fairness" (1984).
 
 import type { RunSetup } from "../measure/run-setup.ts";
-import type { CheckResult } from "../reports/report.ts";
+import type { CheckResult } from "../report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 

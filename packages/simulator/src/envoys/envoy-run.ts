@@ -5,7 +5,7 @@ import { compileWithoutNode } from "tidegate/internal/options";
 import { type ClaimLog, memoryClaimLog, type QuotaLimit, quotaLimits } from "tidegate-envoy-quota";
 import { Meter } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
-import type { ConfigurationReport } from "../reports/report.ts";
+import type { ConfigurationReport } from "../report.ts";
 import { POLICY } from "../scenario/configurations.ts";
 import type { CheckedEnvoys } from "../scenario/envoys.ts";
 import { listFailovers } from "../scenario/faults.ts";

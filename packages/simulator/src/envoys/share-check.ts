@@ -3,7 +3,7 @@
 
 import { COUNTED_MS, type QuotaLimit, REPORT_MS } from "tidegate-envoy-quota";
 import type { RunSetup } from "../measure/run-setup.ts";
-import type { CheckResult } from "../reports/report.ts";
+import type { CheckResult } from "../report.ts";
 import { sum } from "../world/sums.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import type { QuotaProcess } from "./quota-process.ts";

@@ -1,18 +1,13 @@
 // Compares, key by key, what a configuration has allowed with the ideal: a single limiter that sees all requests.
 
-import type { ConfigurationReport } from "../reports/report.ts";
+import type { ConfigurationReport } from "../report.ts";
 import { sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import { overshootOf } from "./units-by-second.ts";
 
-const MAX_LISTED_KEYS = 100;
-
 /** The totals of one key since the start. */
 class KeyTotals {
-  requests = 0;
   denials = 0;
-  firstDenialMs = 0;
-  lastDenialMs = 0;
   allowedUnits = 0;
   idealUnits = 0;
   /** Units of the requests without an answer yet. */
@@ -28,7 +23,6 @@ export class KeyTally {
 
   addRequested({ key, units }: SimulatedRequest): void {
     const totals = this.#getOrAddKey(key);
-    totals.requests += 1;
     totals.pendingUnits += units;
   }
 
@@ -38,11 +32,9 @@ export class KeyTally {
     totals.allowedUnits += units;
   }
 
-  addDenied({ key, units, atUs }: SimulatedRequest): void {
+  addDenied({ key, units }: SimulatedRequest): void {
     const totals = this.#getOrAddKey(key);
     totals.pendingUnits -= units;
-    if (totals.denials === 0) totals.firstDenialMs = atUs / 1_000;
-    totals.lastDenialMs = atUs / 1_000;
     totals.denials += 1;
 
     // Requests without an answer may still be allowed, so they do not add to the deficit.
@@ -70,13 +62,13 @@ export class KeyTally {
 
   report(): Pick<
     ConfigurationReport,
-    "keys" | "denied" | "worstKeyOver" | "deniedEarlyUnits" | "falseDenials"
+    "keys" | "deniedRequests" | "worstKeyOver" | "deniedEarlyUnits" | "falseDenials"
   > {
     const keys = [...this.#keys.values()];
     const keysWithinLimit = keys.filter(({ isWithinLimit }) => isWithinLimit);
     return {
       keys: keys.length,
-      denied: this.#summarizeDenials(),
+      deniedRequests: sum(keys.map(({ denials }) => denials)),
       worstKeyOver: keys.reduce((max, totals) => Math.max(max, overshootOf(totals)), 0),
       deniedEarlyUnits: sum(keys.map(({ maxDeficit }) => maxDeficit)),
       falseDenials: {
@@ -84,21 +76,6 @@ export class KeyTally {
         keys: keysWithinLimit.filter(({ denials }) => denials > 0).length,
         keysWithinLimit: keysWithinLimit.length,
       },
-    };
-  }
-
-  #summarizeDenials(): ConfigurationReport["denied"] {
-    const denied = [...this.#keys]
-      .filter(([, { denials }]) => denials > 0)
-      .sort(([, a], [, b]) => b.denials - a.denials);
-    const mostDenied = denied.slice(0, MAX_LISTED_KEYS).map(([key, totals]) => {
-      const { denials, requests, firstDenialMs, lastDenialMs } = totals;
-      return { key, denials, requests, firstMs: firstDenialMs, lastMs: lastDenialMs };
-    });
-    return {
-      requests: sum(denied.map(([, { denials }]) => denials)),
-      keys: denied.length,
-      mostDenied,
     };
   }
 

@@ -1,6 +1,6 @@
 // A histogram of latencies with logarithmic buckets: percentiles within 1 %, in little memory for any number of values.
 
-import type { LatencyReport } from "../reports/report.ts";
+import type { LatencyReport } from "../report.ts";
 
 const STEP = Math.log(1.01);
 

@@ -1,6 +1,6 @@
-// Sums the units of a run by interval, for the charts of its report.
+// Sums the units of a run by interval, for its report.
 
-import type { Timeline } from "../reports/report.ts";
+import type { Timeline } from "../report.ts";
 import type { CheckedScenario } from "../scenario/scenario.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 
@@ -14,7 +14,6 @@ export class TimelineRecorder implements Timeline {
   readonly units: number[];
   readonly allowedUnits: number[];
   readonly idealUnits: number[];
-  readonly deniedRequests: number[];
   readonly streams: number[][];
 
   constructor(scenario: CheckedScenario) {
@@ -24,7 +23,6 @@ export class TimelineRecorder implements Timeline {
     this.units = zeros();
     this.allowedUnits = zeros();
     this.idealUnits = zeros();
-    this.deniedRequests = zeros();
     this.streams = scenario.traffic.map(zeros);
   }
 
@@ -42,14 +40,10 @@ export class TimelineRecorder implements Timeline {
     this.#add(this.streams[stream]!, answeredUs, units);
   }
 
-  addDenied({ atUs }: SimulatedRequest): void {
-    this.#add(this.deniedRequests, atUs, 1);
-  }
-
   /** Returns the sums as plain data. */
   report(): Timeline {
-    const { intervalMs, units, allowedUnits, idealUnits, deniedRequests, streams } = this;
-    return { intervalMs, units, allowedUnits, idealUnits, deniedRequests, streams };
+    const { intervalMs, units, allowedUnits, idealUnits, streams } = this;
+    return { intervalMs, units, allowedUnits, idealUnits, streams };
   }
 
   /** Events after the end of the traffic count for the last interval. */
@@ -59,10 +53,8 @@ export class TimelineRecorder implements Timeline {
   }
 }
 
-function chooseIntervalMs({ durationUs, isReplay }: CheckedScenario): number {
+function chooseIntervalMs({ durationUs }: CheckedScenario): number {
   const durationMs = durationUs / 1_000;
-  // Most logs have whole seconds.
-  const minMs = isReplay ? 1_000 : 0;
-  const fitting = INTERVALS_MS.find((ms) => ms >= minMs && durationMs / ms <= MAX_INTERVALS);
+  const fitting = INTERVALS_MS.find((ms) => durationMs / ms <= MAX_INTERVALS);
   return fitting ?? HOUR_MS * Math.ceil(durationMs / HOUR_MS / MAX_INTERVALS);
 }

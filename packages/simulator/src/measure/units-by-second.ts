@@ -1,19 +1,13 @@
 // Finds the second in which a configuration exceeded the ideal limiter by the most.
 
-import type { WorstSecond } from "../reports/report.ts";
+import type { WorstSecond } from "../report.ts";
 import { addTo } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 
 /** The allowed units by the second in which their request arrived. */
 export class UnitsBySecond {
-  readonly #recordedSeconds: number;
   readonly #allowed = new Map<number, number>();
   readonly #ideal = new Map<number, number>();
-
-  /** @param recordedSeconds later requests are ignored. */
-  constructor(recordedSeconds: number) {
-    this.#recordedSeconds = recordedSeconds;
-  }
 
   addAllowed(request: SimulatedRequest): void {
     this.#add(this.#allowed, request);
@@ -34,7 +28,7 @@ export class UnitsBySecond {
 
   #add(sums: Map<number, number>, { atUs, units }: SimulatedRequest): void {
     const second = Math.floor(atUs / 1e6);
-    if (second < this.#recordedSeconds) addTo(sums, second, units);
+    addTo(sums, second, units);
   }
 }
 

@@ -10,7 +10,7 @@ const entries = {
   distribution: optional(word(["log-normal", "constant"])),
 };
 
-/** A backend behind the nodes. With it, each request is reserved, served and settled. @interface */
+/** A backend behind the nodes. With it, each request is reserved, served and settled. */
 export type BackendOptions = SectionOf<typeof entries>;
 
 export const backend: Schema<BackendOptions> = section(entries, "{ latency: 20ms }");

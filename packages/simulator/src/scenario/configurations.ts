@@ -40,7 +40,7 @@ const simulatorEntries = {
 // The checks of a simulation cannot judge `shadow`, `blockFor` and `thresholds`, so a scenario has no such options.
 const { shadow, blockFor, thresholds, ...simulatedPolicyEntries } = policyEntries;
 
-/** The policy to simulate. `coordination` defaults to "central". @interface */
+/** The policy to simulate. `coordination` defaults to "central". */
 export type ConfigurationOptions = Pick<PolicyOptions, keyof typeof simulatedPolicyEntries> &
   SectionOf<typeof simulatorEntries>;
 

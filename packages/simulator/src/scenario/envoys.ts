@@ -23,7 +23,7 @@ const envoysEntries = {
   stops: optional(span),
 };
 
-/** The Envoys in front of the nodes. Each request goes to a random one. @interface */
+/** The Envoys in front of the nodes. Each request goes to a random one. */
 export type EnvoysOptions = SectionOf<typeof envoysEntries>;
 
 export const envoysSchema: Schema<EnvoysOptions> = section(envoysEntries, "{ count: 5 }");

@@ -14,7 +14,7 @@ const linkEntries = {
   loss: share,
 };
 
-/** A network link between a node and the store, or between two nodes. @interface */
+/** A network link between a node and the store, or between two nodes. */
 export type LinkOptions = SectionOf<typeof linkEntries>;
 
 export const networkEntries = {
@@ -29,7 +29,7 @@ export const networkEntries = {
   betweenRegions: optional<Schema<LinkOptions>>(section(linkEntries, "{ latencyMs: 40 }")),
 };
 
-/** The network between the nodes, and between the nodes and the store. @interface */
+/** The network between the nodes, and between the nodes and the store. */
 export type NetworkOptions = SectionOf<typeof networkEntries>;
 
 export const network: Schema<NetworkOptions> = section(networkEntries, "{ latencyMs: 1 }");

@@ -25,7 +25,7 @@ const entries = {
   clockSkewMs: optional(decimal(0, DAY_MS)),
 };
 
-/** The nodes, each with a limiter of its own. @interface */
+/** The nodes, each with a limiter of its own. */
 export type ScenarioNodesOptions = SectionOf<typeof entries>;
 
 export const nodes: Schema<ScenarioNodesOptions> = section(entries, "{ count: 5 }");

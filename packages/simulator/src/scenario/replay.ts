@@ -2,20 +2,10 @@
 
 import { validateCost, validateKey } from "tidegate/internal";
 import { optionError } from "tidegate/internal/options";
-import {
-  asWritten,
-  attempt,
-  below,
-  checked,
-  checkedText,
-  optional,
-  type ReportProblem,
-  type SectionOf,
-  section,
-} from "tidegate-schema";
+import { asWritten, attempt, below, checkedText, type ReportProblem } from "tidegate-schema";
 
-export const MAX_REQUESTS = 5_000_000;
-export const MAX_KEYS = 1_000_000;
+const MAX_REQUESTS = 5_000_000;
+const MAX_KEYS = 1_000_000;
 
 export const REQUESTS_EXPECTED = "a list of requests, such as [{ atMs: 0, key: a }]";
 
@@ -26,27 +16,14 @@ function validateTime(atMs: unknown): void {
 
 export const requestKey = checkedText(asWritten<string>((_, key) => validateKey(key)));
 
-// `asWritten` keeps a value as it is if the function does not throw, and `checked` makes a schema of that.
-const entries = {
+/** A recorded request. */
+export interface ReplayedRequest {
   /** Milliseconds since the first request of the recording. */
-  atMs: checked(
-    asWritten<number>((_, atMs) => validateTime(atMs)),
-    { type: "number" },
-  ),
-  key: requestKey,
+  readonly atMs: number;
+  readonly key: string;
   /** Units that the request takes. Default 1. */
-  cost: optional(
-    checked(
-      asWritten<number>((_, cost) => validateCost(cost)),
-      { type: "integer" },
-    ),
-  ),
-};
-
-/** A recorded request. @interface */
-export type ReplayedRequest = SectionOf<typeof entries>;
-
-export const replayedRequest = section(entries, "{ atMs: 0, key: a }");
+  readonly cost?: number | undefined;
+}
 
 /** Recorded requests in order of time. Each typed array has one entry for each request. */
 export interface Replay {
@@ -57,8 +34,6 @@ export interface Replay {
   readonly costs: Float64Array;
   /** Each distinct key once. */
   readonly names: readonly string[];
-  /** Number of requests after the end of the stream. */
-  readonly dropped: number;
 }
 
 interface ReplayOptions {
@@ -90,7 +65,6 @@ export function prepareReplay(
     keyIndexes: Uint32Array.from(kept, ({ keyIndex }) => keyIndex),
     costs: Float64Array.from(kept, ({ cost }) => cost),
     names: [...keyIndexes.keys()],
-    dropped: count - kept.length,
   };
 }
 
@@ -129,8 +103,11 @@ function readRequests(
   return { kept, keyIndexes, count };
 }
 
-/** There can be millions of requests, so this calls the checks without their schema, which is several times slower. */
-function validateRequest(request: ReplayedRequest, costFactor: number): Required<ReplayedRequest> {
+/** There can be millions of requests, and a schema would check them several times more slowly. */
+function validateRequest(
+  request: ReplayedRequest,
+  costFactor: number,
+): ReplayedRequest & { readonly cost: number } {
   // Despite its type, a user's list may contain null.
   const { atMs, key, cost = 1 } = request ?? {};
   validateTime(atMs);

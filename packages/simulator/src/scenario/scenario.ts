@@ -1,10 +1,10 @@
-// The declaration of a scenario. Its type, its checks in code and in files, and its defaults follow from it.
+// The declaration of a scenario. Its type, its checks and its defaults follow from it.
 //
 // Validation goes on after a problem, so that the user sees all of them at once. For that, `orElse` puts a stand-in in
 // the place of an invalid value, and `isWrong` tells later checks not to trust it. Such a scenario is never run.
 //
 // `scenarioEntries` checks each value alone, and gives a `Scenario`. `completeScenario` compares the values and fills
-// in the defaults, which gives a `CheckedScenario`. `validateScenario` does both, for a scenario in code.
+// in the defaults, which gives a `CheckedScenario`. `validateScenario` does both.
 
 import {
   describeProblem,
@@ -44,18 +44,18 @@ const MAX_FAULTS = 1_000;
 const DURATION = { range: "of at most 1d", minMs: 1, maxMs: DAY_MS };
 const CHURN = { range: "from 1m to 1d", minMs: 60_000, maxMs: DAY_MS };
 
-export const SCENARIO_EXAMPLE =
+const SCENARIO_EXAMPLE =
   "{ name: …, duration: 30s, nodes: { count: 5 }, traffic: […], configurations: {…} }";
 
 const durationIn = (range: typeof DURATION) =>
   withUnit(asWritten<string | number>((field, value) => parseBoundedDuration(field, value, range)));
 
-export function trafficOf(stream: Schema<TrafficOptions>): Schema<readonly TrafficOptions[]> {
+function trafficOf(stream: Schema<TrafficOptions>): Schema<readonly TrafficOptions[]> {
   const expected = "a list of 1 to 16 streams of requests";
   return orElse(list(orElse(stream, {}), expected, { min: 1, max: 16 }), []);
 }
 
-export const scenarioEntries = {
+const scenarioEntries = {
   /** Title of the report. */
   name: orElse(createNameSchema(120), ""),
   /** Seed of all random numbers, 0 to 2^32 - 1. The same scenario and seed give the same report. Default 1. */
@@ -88,13 +88,10 @@ export const scenarioEntries = {
   ),
 };
 
-/** A scenario for `simulate`. Durations are strings such as "10s", or numbers in milliseconds. @interface */
+/** A scenario for `simulate`. Durations are strings such as "10s", or numbers in milliseconds. */
 export type Scenario = SectionOf<typeof scenarioEntries>;
 
-/**
- * A valid scenario with all defaults filled in.
- * @internal
- */
+/** A valid scenario with all defaults filled in. */
 export interface CheckedScenario {
   readonly name: string;
   readonly seed: number;
@@ -103,7 +100,6 @@ export interface CheckedScenario {
   readonly durationUs: number;
   /** Whether all requests are recorded ones. */
   readonly isReplay: boolean;
-  readonly start: CheckedTraffic["start"] | undefined;
   /** Number of nodes. */
   readonly nodes: number;
   /** Region of each node; "" if the scenario has no regions. */
@@ -117,7 +113,7 @@ export interface CheckedScenario {
 }
 
 /** Checks the parts of a scenario against each other, and fills in their defaults. */
-export function completeScenario(scenario: Scenario, sink: ProblemSink): CheckedScenario {
+function completeScenario(scenario: Scenario, sink: ProblemSink): CheckedScenario {
   const { backend, churn, faults = [] } = scenario;
   const durationUs = chooseDurationUs(scenario, sink);
   const regions = assignRegions(scenario.nodes, sink);
@@ -133,7 +129,6 @@ export function completeScenario(scenario: Scenario, sink: ProblemSink): Checked
     churnUs: toUs(churn ?? 0),
     durationUs,
     isReplay: traffic.every(({ replay }) => replay !== undefined),
-    start: traffic.find(({ start }) => start)?.start,
     nodes: regions?.length ?? 0,
     regions: regions ?? [],
     clockSkewMs: scenario.nodes.clockSkewMs ?? 0,
@@ -181,7 +176,7 @@ function chooseDurationUs(
   if (endUs === 0) {
     report({
       path: ["duration"],
-      wrong: "is missing: write a duration such as 30s, or replay a log",
+      wrong: "is missing: write a duration such as 30s, or replay requests",
     });
   }
   return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : longestUs;
@@ -211,10 +206,7 @@ const completingSchema = convert(
   (scenario, report, isWrong) => completeScenario(scenario, { report, isWrong }),
 );
 
-/**
- * An invalid option of a scenario, as data and in words.
- * @internal
- */
+/** An invalid option of a scenario, as data and in words. */
 export interface ScenarioProblem extends FieldProblem {
   /** Path of the option, such as "traffic[0].rate". */
   readonly field: string;
@@ -222,15 +214,12 @@ export interface ScenarioProblem extends FieldProblem {
   readonly message: string;
 }
 
-/**
- * Returns the checked scenario, or all problems in it.
- * @internal
- */
+/** Returns the checked scenario, or all problems in it. */
 export function validateScenario(
   scenario: Scenario,
 ): { readonly checked: CheckedScenario } | { readonly problems: readonly ScenarioProblem[] } {
   const parsed = parse(completingSchema, scenario);
-  // Unlike a file, code may write a duration as a number of milliseconds.
+  // The schemas are shared with configuration files, which need units. A scenario may have plain milliseconds.
   const problems = parsed.problems.filter(({ isValidInCode }) => !isValidInCode);
   if (problems.length === 0) return { checked: parsed.value! };
 

@@ -48,7 +48,6 @@ function checkGenerated({ has, reject }: WrittenStream): void {
     reject("rate", "a number of requests per second, unless burst is set");
   }
   if (!has("keys")) reject("keys", `a map such as ${KEYS_EXAMPLE}`);
-  if (has("start")) reject("start", "left out unless the stream replays requests");
 }
 
 function checkCosts(

@@ -14,10 +14,7 @@ export type Direction = "request" | "response";
 /** The messages between a node and the store that are lost. */
 export type Cut = Direction | "both";
 
-/**
- * A partition: messages between nodes on different sides are lost.
- * @internal
- */
+/** A partition: messages between nodes on different sides are lost. */
 export interface NetworkPartition {
   /** Side of each node, from 0; undefined if the node reaches all sides. */
   readonly sideOf: readonly (number | undefined)[];
@@ -27,10 +24,7 @@ export interface NetworkPartition {
   readonly lost: "both" | "forward" | "back";
 }
 
-/**
- * Number and size of the messages between nodes.
- * @internal
- */
+/** Number and size of the messages between nodes. */
 export interface MessageCounts {
   /** A duplicated message counts once. */
   sent: number;
@@ -40,10 +34,7 @@ export interface MessageCounts {
   arrivedBytes: number;
 }
 
-/**
- * Options of a `SimulatedNetwork`.
- * @internal
- */
+/** Options of a `SimulatedNetwork`. */
 export interface SimulatedNetworkOptions extends NetworkOptions {
   /** The virtual time in which messages travel. */
   readonly time: VirtualTime;
@@ -69,10 +60,7 @@ type Link = Pick<CheckedNetwork, "latencyMs" | "jitterMs" | "loss">;
 /** Handles a message that arrives at a node. */
 export type MessageReceiver = (message: Uint8Array) => void;
 
-/**
- * A network in virtual time. Nodes are numbered from 0.
- * @internal
- */
+/** A network in virtual time. Nodes are numbered from 0. */
 export class SimulatedNetwork {
   /** Current latencies, loss and so on. Can be replaced at any time. */
   options: CheckedNetwork;

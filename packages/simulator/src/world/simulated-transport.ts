@@ -3,10 +3,7 @@
 import type { Transport } from "tidegate/gossip";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 
-/**
- * Options of a `SimulatedTransport`.
- * @internal
- */
+/** Options of a `SimulatedTransport`. */
 export interface SimulatedTransportOptions {
   /** Carries the messages. All nodes use the same one. */
   readonly network: SimulatedNetwork;
@@ -20,10 +17,7 @@ export interface SimulatedTransportOptions {
   readonly run?: (callback: () => void) => void;
 }
 
-/**
- * A `Transport` over a `SimulatedNetwork`.
- * @internal
- */
+/** A `Transport` over a `SimulatedNetwork`. */
 export class SimulatedTransport implements Transport {
   readonly address: string;
   readonly #options: SimulatedTransportOptions;

@@ -12,14 +12,9 @@ interface Event {
   cancelled: boolean;
 }
 
-/**
- * A virtual clock with an event queue. Events of the same time run in the order in which they were added.
- * @internal
- */
+/** A virtual clock with an event queue. Events of the same time run in the order in which they were added. */
 export class VirtualTime {
   nowUs: number;
-  /** Called before each event. */
-  onEvent: (() => void) | undefined;
   readonly #events = new EventHeap();
   #order = 0;
 
@@ -55,7 +50,6 @@ export class VirtualTime {
       const event = this.#events.pop();
       if (event.cancelled) continue;
       this.nowUs = event.atUs;
-      this.onEvent?.();
       event.callback();
       await settled();
     }
@@ -125,7 +119,6 @@ function isBefore(a: Event, b: Event): boolean {
 /**
  * Creates the timer and the scheduler of a simulated process.
  * @param run runs the callbacks: later if the process is paused, never if it has crashed.
- * @internal
  */
 export function createLoop(
   time: VirtualTime,

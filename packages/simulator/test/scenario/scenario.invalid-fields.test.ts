@@ -115,16 +115,6 @@ const INVALID_REPLAYS: readonly InvalidCase[] = [
     "traffic[0].keys",
     /must be left out if the stream replays requests, got \["a"\]$/,
   ],
-  [
-    { traffic: [{ requests: [{ atMs: 0, key: "a" }], start: "soon" }] },
-    "traffic[0].start",
-    /must be a date such as/,
-  ],
-  [
-    { traffic: [{ rate: 1, keys: ["a"], start: "2026-01-31T12:00Z" }] },
-    "traffic[0].start",
-    /unless the stream replays requests, got "2026/,
-  ],
 ];
 
 const INVALID_CONFIGURATIONS: readonly InvalidCase[] = [

@@ -88,7 +88,6 @@ export {
   hasFallback,
   needsStore,
   PARTITIONS,
-  POLICY_OPTIONS,
 } from "../policy/policy-options.ts";
 export {
   MAX_RECORD_MS,

@@ -2,10 +2,10 @@
 // `any`.
 
 import { createLimiter, tokenBucket } from "tidegate";
-import type { TrafficOptions } from "tidegate-simulator";
+import type { Configuration } from "tidegate-server";
 
 createLimiter({
   policies: { api: { limits: [tokenBucket({ capacity: "100", refill: "10/s" })] } },
 });
 createLimiter({});
-export const stream: TrafficOptions = { rate: "fast" };
+export const host: Configuration["host"] = 127;

@@ -14,7 +14,6 @@ import { attemptLogin, loginPolicies } from "tidegate/login";
 import { openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
 import { startService } from "tidegate-server";
-import { simulate } from "tidegate-simulator";
 
 const policies = {
   api: {
@@ -35,8 +34,6 @@ await useLogin();
 console.log("tidegate/login");
 await useOpenTelemetry();
 console.log("tidegate/opentelemetry");
-await useSimulator();
-console.log("tidegate-simulator");
 useOptions();
 console.log("tidegate/internal/options");
 assert.equal(typeof startService, "function");
@@ -93,17 +90,6 @@ async function useOpenTelemetry() {
 
   await createLimiter({ policies, telemetry: openTelemetry({ meter }) }).check(request);
   assert.ok(metricNames.includes("rate_limiter_request_total"));
-}
-
-async function useSimulator() {
-  const { configurations } = await simulate({
-    name: "one",
-    duration: "1s",
-    nodes: { count: 1 },
-    traffic: [{ rate: 10, arrivals: "constant", keys: ["a"] }],
-    configurations: { central: { limits: policies.api.limits } },
-  });
-  assert.deepEqual(configurations[0].allowedOverIdeal, 1);
 }
 
 function useOptions() {
