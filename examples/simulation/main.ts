@@ -1,5 +1,5 @@
-// Calculates how many requests a limit allows during an outage. Runs the real limiters in virtual time; your tests can
-// do the same. `tidegate simulate` does it from YAML.
+// Calculates how many requests a limit allows during an outage. Runs the real limiters in virtual time, with the
+// simulator that Tidegate uses for its own tests. That package is not published, so this runs only in the repository.
 // Run: npm run example -- simulation
 
 import { tokenBucket } from "tidegate";

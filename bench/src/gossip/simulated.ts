@@ -64,7 +64,7 @@ export const partitionBenchmark: Benchmark = {
           `${CUT_OFF.length} of them are cut off, the setting \`partition\` decides:\n\n` +
           `- With \`full\`, each side has the whole limit, and they allow **${cut(full!)}** as many.\n` +
           `- With \`share\`, each side has its share of the limit, and they allow **${cut(share!)}** as many.\n\n` +
-          "These figures are from the [simulator](simulation.md), with gossip every " +
+          "These figures are from the [simulator](../test/README.md#the-simulator), with gossip every " +
           `${scenariosOf(false)[0]!.intervalMs} ms.`,
         name: "gossip",
         chart: {
