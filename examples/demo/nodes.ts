@@ -1,5 +1,6 @@
 // The nodes of the demo: limiters in this process, each with its own connection to one Redis.
 
+import { setTimeout as sleep } from "node:timers/promises";
 // Loaded here in advance. The store would load it while it connects, and on a busy machine miss its timeout for that.
 import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
@@ -74,11 +75,17 @@ export async function closeNodes(limiters: readonly Limiter[]): Promise<void> {
 
 /** Pings Redis, with retries. Returns the last failure, or undefined on success. */
 async function findConnectionFailure(limiter: Limiter): Promise<ConnectionFailure | undefined> {
+  let hasTimedOut = false;
+
   for (let attempt = 1; ; attempt += 1) {
     const startedMs = performance.now();
     const failure = await ping(limiter);
     const wasSlow = performance.now() - startedMs >= MIN_RETRIED_FAILURE_MS;
-    if (failure === undefined || !wasSlow || attempt === ATTEMPTS) return failure;
+    hasTimedOut ||= wasSlow;
+    if (failure === undefined || !hasTimedOut || attempt === ATTEMPTS) return failure;
+
+    // After a timeout, the node opens a new connection. Until it has one, a ping fails at once.
+    if (!wasSlow) await sleep(MIN_RETRIED_FAILURE_MS);
   }
 }
 
