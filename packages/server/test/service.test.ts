@@ -121,7 +121,7 @@ test("the service is starting until the first ping ends, and /readyz does not wa
   const starting = await http("GET", "/readyz");
   assert.equal(starting.status, 503);
   const body = { draining: false, circuits: CIRCUITS };
-  const reason = "no answer within 1000 ms";
+  const reason = "no answer within the timeout of 1000 ms";
   assert.deepEqual(starting.json, { ...body, ready: false, store: "unknown" });
 
   const ready = service.ready();
