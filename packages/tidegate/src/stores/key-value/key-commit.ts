@@ -120,10 +120,12 @@ export class KeyCommit {
 
     while (true) {
       const startedAt = clock.steady();
+      const beforeRead = new Set(this.#batch);
       const entry = await this.#step(database.get(key));
       guesses.recordRead(key, entry);
 
       const refused = this.#refused;
+      this.#refused = undefined;
       if (refused !== undefined) {
         if (decodeValue(entry?.value).stamps.includes(refused.write.stamp)) return refused.results;
 
@@ -132,7 +134,14 @@ export class KeyCommit {
       }
 
       const { results, write } = await this.#plan(entry);
-      if (write === undefined) return results;
+      if (write === undefined) {
+        // No write confirms the entry, and it may be older than a call that has joined since. A settlement would then
+        // miss a reservation that another process has just made, and be lost.
+        const mayMissChange = (waiting: WaitingCall) =>
+          !beforeRead.has(waiting) && isCorrection(waiting);
+        if (this.#batch.some(mayMissChange)) continue;
+        return results;
+      }
       if (await this.#write({ results, write }, entry, startedAt)) return results;
 
       await contention.pause(startedAt);
@@ -261,4 +270,9 @@ export class KeyCommit {
     }
     return { rows, movedUntil };
   }
+}
+
+/** Whether a call corrects earlier ones, as a settlement, a refund or a reset does. */
+function isCorrection({ call }: WaitingCall): boolean {
+  return call.kind !== "decide" && call.kind !== "take" && call.kind !== "usage";
 }

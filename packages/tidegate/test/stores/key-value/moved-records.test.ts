@@ -117,3 +117,27 @@ test("the records of many keys never put more than 64 calls into the driver's po
   for (const { source } of await Promise.all(checks)) assert.equal(source, "store");
   assert.equal(mostInFlight, 64);
 });
+
+test("a settlement that arrives during a read finds a reservation that is newer than that read", async () => {
+  const database = createMapDatabase();
+  const slowAnswer = Promise.withResolvers<void>();
+  const hasRead = Promise.withResolvers<void>();
+  async function get(key: string) {
+    const entry = await database.get(key);
+    hasRead.resolve();
+    await slowAnswer.promise;
+    return entry;
+  }
+  const slowNode = openNode({ get, compareAndSet: database.compareAndSet }, policy);
+  const otherNode = openNode(database, policy);
+
+  const peek = slowNode.peek(REQUEST);
+  await hasRead.promise;
+  const reservation = await otherNode.reserve({ ...REQUEST, cost: 10 });
+  const settlement = slowNode.settle(reservation, 3);
+  await settled();
+  slowAnswer.resolve();
+  await Promise.all([peek, settlement]);
+
+  assert.equal(await remainingOf(otherNode), LIMIT - 3);
+});
