@@ -67,7 +67,7 @@ export function lastDecision(request: object): Decision | undefined {
 }
 
 /** Returns the key of the last check that a limiter has made for the request, if it has made one. */
-export function countedKey(request: object, limiter: Limiter): string | undefined {
+export function lastKey(request: object, limiter: Limiter): string | undefined {
   const check = visitOf(request)?.checks.findLast((candidate) => candidate.limiter === limiter);
   return check?.charges[0]?.request.key;
 }

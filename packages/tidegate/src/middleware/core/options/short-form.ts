@@ -17,7 +17,7 @@ import type { OnStoreFailure, PolicyOptions } from "../../../policy/policy-optio
 import type { Store } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../../../runtime/misuse.ts";
-import { countedKey } from "../visit.ts";
+import { lastKey } from "../visit.ts";
 import { COMMON_OPTIONS } from "./settings.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */
@@ -101,7 +101,7 @@ export function withOwnLimiter<Middleware extends object>(
 ): Middleware & OwnLimiter<object> {
   registerShortForm(limiter, policy);
 
-  const keyOf = (request: object) => countedKey(request, limiter);
+  const keyOf = (request: object) => lastKey(request, limiter);
   return Object.assign(middleware, { limiter, policy, keyOf });
 }
 
