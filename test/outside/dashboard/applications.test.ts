@@ -40,7 +40,7 @@ async function screenshot(page: Page, name: string): Promise<void> {
 
 async function installAndBuild(terminal: Terminal, block: Story["block"]): Promise<void> {
   const tarballs = await packPackages(terminal.directory, PACKAGES);
-  const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.2.0 react-dom@19.2.0`;
+  const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.3.1 react-dom@19.3.1`;
   await terminal.run(
     block("npm install").replace("tidegate tidegate-dashboard-agent tidegate-server", packages),
   );

@@ -107,7 +107,7 @@ for (const [version, proxy] of Object.entries(PROXY_FILE_BY_NEXT_VERSION)) {
     tags: proxy === "middleware" ? "release" : [],
     timeout: 600_000,
   }, async (t) => {
-    const directory = install(`next@${version}`, "react@19.2.0", "react-dom@19.2.0").folder;
+    const directory = install(`next@${version}`, "react@19.3.1", "react-dom@19.3.1").folder;
     copyBuiltLibrary(directory);
     writeStartPage(directory, proxy);
 

@@ -8,7 +8,7 @@ export function pinned(...names: string[]): string {
   return names.map((name) => `${name}@${versionOf(name)}`).join(" ");
 }
 
-export const NEXT_PACKAGES = "next@16.5.3 react@19.2.0 react-dom@19.2.0";
+export const NEXT_PACKAGES = "next@16.5.3 react@19.3.1 react-dom@19.3.1";
 
 export const NEST_PACKAGES = pinned("@nestjs/common", "@nestjs/core", "@nestjs/platform-express");
 
