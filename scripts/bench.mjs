@@ -21,7 +21,8 @@ import { installPythonPackage, pythonDirectory } from "./programs/python-package
 import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
-const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));
+// A mistyped option counts as a name, so that it is rejected without installing every peer first.
+const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
 const runsDefaults = names.length === 0;
 const isNamed = (...candidates) => candidates.some((name) => names.includes(name));
 

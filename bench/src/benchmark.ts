@@ -57,6 +57,8 @@ export interface Comparison {
 
 /** The results of a whole run: plain data that can be saved as JSON. */
 export interface Run {
+  /** The day on which the run began, as in "2027-01-04". */
+  readonly day: string;
   readonly commit: string;
   readonly machine: string;
   readonly command: string;

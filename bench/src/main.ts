@@ -38,6 +38,7 @@ const chosen = COMPARISONS.has(names[0]) ? [comparison(names)] : names.map(named
 const machine = describeMachine();
 console.log(`${machine}\n`);
 const commit = describeCheckout(HERE);
+const day = new Date().toISOString().slice(0, 10);
 
 if (chosen.length === 0) await runWhole();
 for (const benchmark of chosen) {
@@ -46,7 +47,6 @@ for (const benchmark of chosen) {
   const standsAlone = benchmark.page !== undefined && benchmark.answer === undefined;
   if (effort.quick || !standsAlone) continue;
   // Not the commit, because a rebase would remove it from the history.
-  const day = new Date().toISOString().slice(0, 10);
   writeTables(HERE, benchmark, `A separate run, on ${day}: ${machine}.`, sections);
   console.log(`docs/measurements/${benchmark.page} is written.`);
   if (benchmark.excerpt) console.log(`Its table in ${benchmark.excerpt.path} is written too.`);
@@ -58,7 +58,7 @@ process.exit();
 async function runWhole(): Promise<void> {
   requirePlaces(HERE, WHOLE_RUN);
   const command = `npm run bench${effort.quick ? " -- --quick" : ""}`;
-  const run: Run = resumes ? readResults() : { commit, machine, command, sections: {} };
+  const run: Run = resumes ? readResults() : { day, commit, machine, command, sections: {} };
   const missing = () => WHOLE_RUN.filter(({ name }) => run.sections[name] === undefined);
   const isSame = run.commit === commit && run.machine === machine && run.command === command;
   if (missing().length > 0 && !isSame) {

@@ -12,7 +12,7 @@ type PlacedAnswer = Answer & { readonly page: string };
 
 /** Returns the page. */
 export function mainPage(
-  { commit, machine, command }: Run,
+  { day, commit, machine, command }: Run,
   answers: readonly PlacedAnswer[],
   sections: readonly Section[],
 ): string {
@@ -35,7 +35,7 @@ export function mainPage(
       "Tidegate's result by that of another limiter. Above 1 ×, Tidegate is better, and below 1 ×, it is worse.",
     picture(ratiosChart(answers), "ratios"),
     summary.join("\n"),
-    `This page is written from one run of \`${command}\` at commit ${commit}: ${machine}.`,
+    `This page is written from one run of \`${command}\` on ${day}, at commit ${commit}: ${machine}.`,
     "All processes share that machine, so trust the ratios more than the rates. Contenders run in turn, over several " +
       "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars.",
     ...answers.flatMap(({ question, text, name, chart, section, page }) => [
