@@ -7,7 +7,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { text } from "node:stream/consumers";
-import { setTimeout } from "node:timers/promises";
+import { setImmediate, setTimeout } from "node:timers/promises";
 import { pathOf, sendJson } from "./http.ts";
 import { FORMATS, type Format } from "./model-events.ts";
 
@@ -96,6 +96,8 @@ async function sendStream(
     case "stall":
       break;
     case "break":
+      // Node sends the events only after this tick, and drops them if the socket has ended by then.
+      await setImmediate();
       response.socket?.end();
       break;
     case "cut":

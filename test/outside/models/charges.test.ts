@@ -98,8 +98,9 @@ function startRelay(
     const firstLines = /^(?:.+\n+){12}/.exec(await answer.text())![0];
     response
       .writeHead(200, { "content-type": answer.headers.get("content-type")! })
-      .write(firstLines);
-    if (breaks) response.socket?.end();
+      .write(firstLines, () => {
+        if (breaks) response.socket?.end();
+      });
   });
   return listen(t, relay);
 }
