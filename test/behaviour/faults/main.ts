@@ -134,8 +134,9 @@ function writeTable(coordination: string, rows: readonly Row[]): void {
   if (!rest?.includes(TABLE_END)) throw new Error(`${PAGE} has no ${begin}`);
 
   const asked = rows.reduce((sum, row) => sum + row.asked, 0).toLocaleString("en");
+  const day = new Date().toISOString().slice(0, 10);
   const setup =
-    `${NODES} nodes, ${asked} checks. Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
+    `${NODES} nodes, ${asked} checks, on ${day}. Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
     `${cpus().length} × ${cpus()[0]?.model.trim() ?? "CPU"}.`;
   const after = rest.slice(rest.indexOf(TABLE_END));
   writeFileSync(PAGE, `${before}${begin}\n\n${setup}\n\n${tablesOf(rows)}\n\n${after}`);
