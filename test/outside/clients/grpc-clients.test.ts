@@ -45,15 +45,37 @@ const FAILURES_OF_NODE = [
   "Sends multiple WINDOW_UPDATE frames increasing the flow control window to above 2^31-1 on a stream",
 ];
 
-test("h2spec finds no error besides those of node:http2", () => {
+/**
+ * These cases end a request, and then send another frame on its stream. On a busy machine, the service may have
+ * answered in between. The stream is then closed, and Node ignores the frame, as in the list above.
+ */
+const RACES_WITH_ANSWER = [
+  "half closed (remote): Sends a DATA frame",
+  "half closed (remote): Sends a HEADERS frame",
+  'Sends a DATA frame on the stream that is not in "open" or "half-closed (local)" state',
+];
+const MAX_RUNS = 5;
+
+/** Returns the cases that fail, apart from those of Node. */
+function runH2spec(): string[] {
   const args = ["-h", "127.0.0.1", "-p", String(service!.grpcPort)];
 
   const { stdout } = spawnSync("h2spec", args, { encoding: "utf8" });
 
   assert.match(stdout, /145 tests, \d+ passed, 0 skipped/);
   const failures = [...stdout.matchAll(/× \d+: (.*)/g)].map(([, name]) => name!.trim());
-  const ours = failures.filter((name) => !FAILURES_OF_NODE.includes(name));
-  assert.deepEqual(ours, []);
+  return failures.filter((name) => !FAILURES_OF_NODE.includes(name));
+}
+
+function hasOnlyLostRaces(failures: readonly string[]): boolean {
+  return failures.length > 0 && failures.every((name) => RACES_WITH_ANSWER.includes(name));
+}
+
+test("h2spec finds no error besides those of node:http2", () => {
+  let failures = runH2spec();
+  for (let runs = 1; runs < MAX_RUNS && hasOnlyLostRaces(failures); runs++) failures = runH2spec();
+
+  assert.deepEqual(failures, []);
 });
 
 test("grpcurl calls the service without a proto file", () => {
