@@ -14,7 +14,7 @@ const TIMEOUT_MS = (isLong || isOutside ? 30 : 10) * MINUTE_MS;
 
 const INSIDE = ["test/!(outside)/**/*.test.ts", "packages/*/test/**/*.test.ts"];
 const SLOWEST_OUTSIDE =
-  "test/outside/**/{site,install,store-faults,any-client,cases,dashboard}.test.ts";
+  "test/outside/**/{rollout,site,install,store-faults,any-client,cases,dashboard}.test.ts";
 
 function project(name, include, options = {}) {
   return { extends: true, test: { name, include, ...options } };
