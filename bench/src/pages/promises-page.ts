@@ -14,6 +14,12 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
       "the fixed window, the target is its limit. For the token bucket, it is the capacity plus the units that " +
       "refilled during the test, so it is no round number. See [the test](tables.md#exactness).",
   },
+  instructions: {
+    title: "A penalty costs Redis little until it applies",
+    text:
+      "With `blockFor`, a key that exceeds its limit is blocked for a while. Most checks are allowed, and those " +
+      "must cost Redis little more than without that option. See [the test](tables.md#instructions-of-redis).",
+  },
   broadcast: {
     title: "A large burst of checks is served",
     text:
