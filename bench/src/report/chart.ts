@@ -27,7 +27,8 @@ const TOP = 44;
 const ROW = 24;
 const BAR = 16;
 const GAP = 10;
-const LABELS_END = 350;
+/** Leaves room for the longest label in DejaVu Sans, the wide font that stands in for Arial on many Linux systems. */
+const LABELS_END = 390;
 /** Room for the text beside the longest bar. */
 const TEXT = 112;
 
