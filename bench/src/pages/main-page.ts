@@ -37,7 +37,8 @@ export function mainPage(
     summary.join("\n"),
     `This page is written from one run of \`${command}\` on ${day}, at commit ${commit}: ${machine}.`,
     "All processes share that machine, so trust the ratios more than the rates. Contenders run in turn, over several " +
-      "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars.",
+      "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars. A ratio " +
+      "near 1 × [can change sides](measurements/variation.md) from one run to the next.",
     ...answers.flatMap(({ question, text, name, chart, section, page }) => [
       `## ${question}`,
       `${text} [Details](measurements/${page}#${anchorOf(section.title)}).`,

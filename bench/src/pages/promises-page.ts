@@ -17,8 +17,9 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
   instructions: {
     title: "A penalty costs Redis little until it applies",
     text:
-      "With `blockFor`, a key that exceeds its limit is blocked for a while. Most checks are allowed, and those " +
-      "must cost Redis little more than without that option. See [the test](tables.md#instructions-of-redis).",
+      "With `blockFor`, a key that exceeds its limit is blocked for a while. Most checks are allowed, and such a " +
+      "check may cost Redis about half more than without that option, at most. See [the " +
+      "test](tables.md#instructions-of-redis).",
   },
   broadcast: {
     title: "A large burst of checks is served",
@@ -93,7 +94,8 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
     text:
       "At 3,000 calls a second, the service must answer without an error, and within 2 ms on average. It " +
       "must need no more processor time than envoyproxy/ratelimit, and its latency must stay close to that " +
-      "service's. See [the tests](tables.md#service-at-3000-requests-a-second).",
+      "service's. A ratio within 10 % of its target counts as met. See " +
+      "[the tests](tables.md#service-at-3000-requests-a-second).",
   },
   "cold-start": {
     title: "A cold start takes little processor time",
@@ -132,6 +134,7 @@ export function promisesPage({ sections }: Run, origin: string): string {
 /** Returns an item of a list, with a link to the page at `path`. */
 export function summarizePromises(sections: readonly Section[], path: string): string {
   const verdicts = sections.flatMap(judge);
-  const passed = `${verdicts.filter(({ met }) => met).length} of ${verdicts.length} checks passed`;
-  return `- **[Promises](${path})**, such as "never over the limit": ${passed}.`;
+  const missed = verdicts.filter(({ met }) => !met).map(({ bound }) => `  - ${bound.title}`);
+  const summary = `- It meets ${verdicts.length - missed.length} of its ${verdicts.length} **[targets](${path})**.`;
+  return missed.length === 0 ? summary : [`${summary} It misses these:`, ...missed].join("\n");
 }

@@ -66,7 +66,8 @@ const GROUPS = [
       "The service is Tidegate as a separate server. throttlecrab, gubernator and envoyproxy/ratelimit are " +
       "other such servers. Unless a caption says otherwise, each server counts in memory and has one core, and " +
       "the load generator has another. Each contender must allow a request and deny one before it is timed, " +
-      "and the run fails unless it counts every timed request.\n\n**The ratios in this group put Tidegate " +
+      "and the run fails unless it counts every timed request. Compare only the rows of one table, since the " +
+      "machine's speed varies between tables.\n\n**The ratios in this group put Tidegate " +
       "first:** they divide the figure of the first row by that of each other row. In a table of rates, 2.00 × " +
       "beside throttlecrab means that Tidegate is twice as fast, and 0.50 × that it is half as fast.",
   },
