@@ -13,6 +13,7 @@ import { startRedis } from "tidegate-test-support/redis-server";
 import type { Terminal } from "tidegate-test-support/terminal";
 import { type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
+import { NEXT_PACKAGES } from "../frameworks/projects.ts";
 import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
 const PACKAGES = ["tidegate", "dashboard-agent", "server"];
@@ -40,7 +41,7 @@ async function screenshot(page: Page, name: string): Promise<void> {
 
 async function installAndBuild(terminal: Terminal, block: Story["block"]): Promise<void> {
   const tarballs = await packPackages(terminal.directory, PACKAGES);
-  const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.3.1 react-dom@19.3.1`;
+  const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} ${NEXT_PACKAGES}`;
   await terminal.run(
     block("npm install").replace("tidegate tidegate-dashboard-agent tidegate-server", packages),
   );
