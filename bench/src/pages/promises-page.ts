@@ -18,7 +18,7 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
     title: "A penalty costs Redis little until it applies",
     text:
       "With `blockFor`, a key that exceeds its limit is blocked for a while. Most checks are allowed, and such a " +
-      "check may cost Redis about half more than without that option, at most. See [the " +
+      "check must stay below a fixed number of instructions in Redis. For a check without that option, see [the " +
       "test](tables.md#instructions-of-redis).",
   },
   broadcast: {
