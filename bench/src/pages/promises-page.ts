@@ -136,5 +136,5 @@ export function summarizePromises(sections: readonly Section[], path: string): s
   const verdicts = sections.flatMap(judge);
   const missed = verdicts.filter(({ met }) => !met).map(({ bound }) => `  - ${bound.title}`);
   const summary = `- It meets ${verdicts.length - missed.length} of its ${verdicts.length} **[targets](${path})**.`;
-  return missed.length === 0 ? summary : [`${summary} It misses these:`, ...missed].join("\n");
+  return missed.length === 0 ? summary : [`${summary} It misses:`, ...missed].join("\n");
 }
