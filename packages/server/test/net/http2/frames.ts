@@ -62,3 +62,10 @@ function encodeString(text: string): Buffer {
 function varint(value: number): number[] {
   return value < 128 ? [value] : [(value % 128) + 128, ...varint(value >>> 7)];
 }
+
+/** Returns the payload of a frame that carries one number, such as the error code of a reset. */
+export function uint32(value: number): Buffer {
+  const payload = Buffer.alloc(4);
+  payload.writeUInt32BE(value);
+  return payload;
+}
