@@ -23,6 +23,8 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
   function stepsFor(key: string, costOfLater: number) {
     /** The process of each job that has not ended, by the job's name. */
     const openJobs = new Map<string, number>();
+    /** The time in Redis at which the later jobs of process 0 began. */
+    let laterJobsAtMs = 0;
     const begin = (position: number, name: string, cost: number) => {
       openJobs.set(`${key} ${name}`, position);
       const job = fleet.call(
@@ -44,14 +46,27 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
         throw new Error("no job runs");
       });
 
+    /** Returns the time at which the waiter that Redis has recorded began to wait. */
+    const waitsSinceMs = async () => {
+      const entry = await redis.client.getBuffer(`tidegate:v3:{jobs:${key}}:waiter`);
+      // The entry begins with the start of the wait, as a double in microseconds.
+      return entry!.readDoubleLE(0) / 1_000;
+    };
+
     /** Resolves when Redis has recorded a waiter that came more than a second ago. */
     const untilWaiterIsOld = () =>
       eventually(async () => {
-        const entry = await redis.client.getBuffer(`tidegate:v3:{jobs:${key}}:waiter`);
-        // The entry begins with the start of the wait, as a double in microseconds.
-        const waitsSinceMs = entry!.readDoubleLE(0) / 1_000;
-        assert.ok(waitsSinceMs < (await nowMs(redis.client)) - 1_000);
+        assert.ok((await waitsSinceMs()) < (await nowMs(redis.client)) - 1_000);
       });
+
+    /**
+     * Redis records only the oldest waiter. When that one starts, the next has no position until it asks again. This
+     * resolves when it has one, or at once if only process 0 is left.
+     */
+    const untilNextWaiterIsRecorded = async () => {
+      if ([...openJobs.values()].every((position) => position === 0)) return;
+      await eventually(async () => assert.ok((await waitsSinceMs()) < laterJobsAtMs));
+    };
 
     return {
       openJobs,
@@ -61,6 +76,7 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
         await untilRunning();
         for (const position of positions) begin(position, `other ${position}`, LIMITS.jobs);
         await untilWaiterIsOld();
+        laterJobsAtMs = await nowMs(redis.client);
         for (let count = 0; count < LATER_JOBS; count += 1) begin(0, `later ${count}`, costOfLater);
       },
       /** Ends one job after the other. Returns their processes. */
@@ -71,6 +87,7 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
           const position = openJobs.get(name)!;
           order.push(position);
           openJobs.delete(name);
+          if (position !== 0) await untilNextWaiterIsRecorded();
           await fleet.call(position, "endWork", name);
         }
         return order;
