@@ -19,7 +19,7 @@ import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/rows/sqlite-s
 import type { StoredFormat } from "./format.ts";
 import { expectStory, POLICIES, START, writeStory } from "./story.ts";
 
-const NOW_US = 1_000 * Date.parse(START);
+export const NOW_US = 1_000 * Date.parse(START);
 const OBJECT_COUNT = 16;
 
 /** Creates a limiter for the story. Its timer never fires, so no call times out, however busy the machine is. */
@@ -102,7 +102,6 @@ export const redisValues: StoredFormat<RedisDump> = {
 
 // Rows, and the calls to Durable Objects
 
-/** PostgreSQL and SQLite have the same rows, without the number of a Durable Object. */
 export type ObjectRow = [object: number, name: string, state: string, expires: number];
 
 /** Opens a store on simulated Durable Objects that have the saved rows, and records the calls to them. */

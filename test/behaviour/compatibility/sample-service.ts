@@ -20,6 +20,7 @@ import { POLICIES, runningClock, START } from "./story.ts";
 export type DatabaseRows = Record<string, string>;
 
 export interface StartedNode extends Awaited<ReturnType<typeof startNode>> {
+  readonly directory: string;
   readonly url: string;
   readonly client: ReturnType<typeof createClient>;
   history(): Promise<History>;
@@ -27,22 +28,18 @@ export interface StartedNode extends Awaited<ReturnType<typeof startNode>> {
   stopAndDump(options?: { fileSuffix?: string }): Promise<DatabaseRows>;
 }
 
+/** Anybody may make the calls of the story. The admin API needs TOKEN. */
+export const SAMPLE_ACCESS = {
+  ...ACCESS,
+  anonymous: { permissions: ["check", "hold", "choose", "reset", "block"] },
+};
+
 const SELECT_ALL_ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'owner'
   UNION ALL SELECT 'counts/' || id, page FROM counts UNION ALL SELECT 'changes/' || id, page FROM changes
   UNION ALL SELECT 'history/' || name, step FROM history`;
 
-/** Writes the rows into the database that a service with port 0 opens. Returns its path. */
-async function writeDatabase(directory: string, rows: DatabaseRows) {
-  const database = await new Database().open(join(directory, "port-0"), "");
-  for (const [path, text] of Object.entries(rows)) {
-    const [table, key] = path.split("/") as [string, string];
-    // Only the table of counts has a column for a checksum.
-    const checksum = table === "counts" ? `${crc32(text)},` : "";
-    await database.write([`INSERT INTO ${table} VALUES (?, ${checksum} ?)`, key, text]);
-  }
-  await database.close();
-  return database.path;
-}
+/** A service with port 0 keeps its database in this folder of its directory. */
+const NODE_FOLDER = "port-0";
 
 /** Starts a service on a database that has the given rows, and connects a client. */
 export async function startWith(
@@ -51,21 +48,38 @@ export async function startWith(
   settings = {},
 ): Promise<StartedNode> {
   const directory = temporaryFolder("admin");
-  const databasePath = await writeDatabase(directory, rows);
+  await writeDatabase(directory, rows);
 
+  // A node that reads rows must not start before the time at which they were written.
+  const laterMs = Object.keys(rows).length > 0 ? 60_000 : 0;
+  return startIn(context, directory, { settings, laterMs });
+}
+
+async function writeDatabase(directory: string, rows: DatabaseRows): Promise<void> {
+  const database = await new Database().open(join(directory, NODE_FOLDER), "");
+  for (const [path, text] of Object.entries(rows)) {
+    const [table, key] = path.split("/") as [string, string];
+    // Only the table of counts has a column for a checksum.
+    const checksum = table === "counts" ? `${crc32(text)},` : "";
+    await database.write([`INSERT INTO ${table} VALUES (?, ${checksum} ?)`, key, text]);
+  }
+  await database.close();
+}
+
+/** Starts a service on a data directory, and connects a client. With gossip, its clock starts `laterMs` after START. */
+export async function startIn(
+  context: Scope,
+  directory: string,
+  { settings = {}, laterMs = 0 } = {},
+): Promise<StartedNode> {
   const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
     data: { directory },
-    access: {
-      ...ACCESS,
-      anonymous: { permissions: ["check", "hold", "choose", "reset", "block"] },
-    },
+    access: SAMPLE_ACCESS,
     policies: POLICIES,
     ...settings,
   });
 
-  // A node that reads rows must not start before the time at which they were written.
-  const laterMs = Object.keys(rows).length > 0 ? 60_000 : 0;
   const clock = configuration.peers ? runningClock(laterMs) : manualClock(new Date(START));
   const { timers } = createClock(START);
   const started = await startNode(context, configuration, { clock, timers });
@@ -77,7 +91,8 @@ export async function startWith(
   const history = () => node.call<History>("GET", "/history");
   async function stopAndDump({ fileSuffix = "" } = {}): Promise<DatabaseRows> {
     await node.service.drain();
-    return Object.fromEntries(query(databasePath + fileSuffix, SELECT_ALL_ROWS).map(Object.values));
+    const path = join(directory, NODE_FOLDER, `tidegate.db${fileSuffix}`);
+    return Object.fromEntries(query(path, SELECT_ALL_ROWS).map(Object.values));
   }
-  return { ...node, url, client, history, stopAndDump };
+  return { ...node, directory, url, client, history, stopAndDump };
 }

@@ -6,22 +6,30 @@ import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import type { RedisServer } from "tidegate-test-support/redis-server";
+import type { Scope } from "tidegate-test-support/suite-scope";
+import type { History } from "../../../packages/server/src/node/history-resources.ts";
+import type { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
+import { dumpFolder, type FolderDump, restoreFolder } from "./folder-dump.ts";
 import type { StoredFormat } from "./format.ts";
 import { SECRET } from "./gossip-format.ts";
 import { dumpRedis, type RedisDump, redisWith } from "./library-formats.ts";
-import { type DatabaseRows, type StartedNode, startWith } from "./sample-service.ts";
+import { type DatabaseRows, type StartedNode, startIn, startWith } from "./sample-service.ts";
 import {
   DIVISIBLE,
   expectCounts,
   expectStory,
   POLICIES,
   START,
+  type StoryLimiter,
   writeCounts,
   writeStory,
 } from "./story.ts";
 
-/** Makes nine changes, which include one of each kind and an undo. Then makes three checks for the history. */
-async function writeChanges(node: StartedNode): Promise<void> {
+/** A service of any version, with a client of its calls and of its admin API. */
+export type ServiceClients = ReturnType<typeof adminOf> & { readonly client: StoryLimiter };
+
+/** Makes nine changes, which include an undo and each kind but a grant. Then makes three checks for the history. */
+export async function writeChanges(node: ServiceClients): Promise<void> {
   const limits = [{ algorithm: "fixed-window", limit: 77, window: "1d" }];
   await node.call("PUT", "/policies/added", { definition: { limits } });
   await node.override({ key: "vip:*", limits }, "fixed");
@@ -33,17 +41,22 @@ async function writeChanges(node: StartedNode): Promise<void> {
   await node.override({ key: "kim", limits: [{ ...limits[0], name: "deal" }], only: true }, "saas");
 
   // Of 77 units, the first and the second check take 75. The third is denied.
-  for (const cost of [70, 5, 3]) await node.check("ann", cost, "added");
+  for (const cost of [70, 5, 3]) await node.client.check({ policy: "added", key: "ann", cost });
 }
 
-async function expectChanges({ client, changes, history, status }: StartedNode): Promise<void> {
+export async function expectChanges({
+  client,
+  changes,
+  call,
+  status,
+}: ServiceClients): Promise<void> {
   await eventually(async () => {
-    const { policies, gaps } = await history();
+    const { policies, gaps } = await call<History>("GET", "/history");
     const { allowed, denied } = policies.find(({ policy }) => policy === "added")!;
     assert.deepEqual({ allowed, denied, gaps }, { allowed: 2, denied: 1, gaps: [] });
   });
 
-  assert.equal((await changes()).length, 9);
+  assert.equal((await changes()).filter(({ kind }) => kind !== "grant").length, 9);
 
   const usage = (policy: string, key: string) => client.usage({ policy, key });
   assert.equal((await usage("added", "k")).limits[0]!.limit, 77);
@@ -60,19 +73,47 @@ async function expectChanges({ client, changes, history, status }: StartedNode):
   assert.ok((await status()).nodes.length > 0);
 }
 
-/** Counts, the log of changes, and history. */
+const GRANTED = { policy: "month", key: "gia" };
+
+/** An operator adds 5 units to a limit of 10, and the key uses 12. */
+export async function writeGrant({ client, call }: ServiceClients): Promise<void> {
+  await call("POST", "/policies/month/grants", { key: GRANTED.key, id: "order-2", units: 5 });
+  assert.ok((await client.check({ ...GRANTED, cost: 12 })).allowed);
+}
+
+export async function expectGrant({ client }: ServiceClients): Promise<void> {
+  const { limits } = await client.usage(GRANTED);
+  assert.partialDeepStrictEqual(limits, [{ limit: 15, granted: 5, used: 12 }]);
+}
+
+async function startAndFill(context: Scope): Promise<StartedNode> {
+  const node = await startWith(context);
+  await writeStory(node.client);
+  await writeChanges(node);
+  await writeGrant(node);
+  return node;
+}
+
+async function expectFilled(node: StartedNode): Promise<void> {
+  await expectStory(node.client);
+  await expectChanges(node);
+  await expectGrant(node);
+}
+
+/** Counts, the log of changes, and history, as rows that a test can edit. */
 export const dataFiles: StoredFormat<DatabaseRows> = {
+  record: async (context) => (await startAndFill(context)).stopAndDump(),
+  read: async (context, rows) => expectFilled(await startWith(context, rows)),
+};
+
+/** The same data as the real files of the service's folder, which also have the layout of its tables. */
+export const serviceFolder: StoredFormat<FolderDump> = {
   async record(context) {
-    const node = await startWith(context);
-    await writeStory(node.client);
-    await writeChanges(node);
-    return node.stopAndDump();
+    const node = await startAndFill(context);
+    await node.service.drain();
+    return dumpFolder(node.directory);
   },
-  async read(context, rows) {
-    const node = await startWith(context, rows);
-    await expectStory(node.client);
-    await expectChanges(node);
-  },
+  read: async (context, files) => expectFilled(await startIn(context, restoreFolder(files))),
 };
 
 /** A node that is its only member. */

@@ -5,6 +5,12 @@
 import assert from "node:assert/strict";
 import type { Clock, Limiter, PolicyOptions } from "tidegate";
 
+/** The calls of the story. The tests of an upgrade make them in another process. */
+export type StoryLimiter = Pick<
+  Limiter,
+  "check" | "peek" | "usage" | "reserve" | "settle" | "block"
+>;
+
 /** The clock stands at this time while samples are written and read. */
 export const START = "2027-02-02T12:00:00.000Z";
 
@@ -34,7 +40,8 @@ export const DIVISIBLE: Record<string, PolicyOptions> = {
   },
 };
 
-const COUNTING: Record<string, PolicyOptions> = {
+/** A policy for each algorithm that counts units. */
+export const COUNTING: Record<string, PolicyOptions> = {
   ...DIVISIBLE,
   log: { limits: [{ algorithm: "sliding-log", ...TEN_A_DAY }] },
   leaky: { limits: [{ algorithm: "leaky-bucket", queue: 10, rate: "7/d" }] },
@@ -55,28 +62,32 @@ export const POLICIES: Record<string, PolicyOptions> = {
 /** A plain key, one that stores must escape, and one so long that they hash it. */
 const KEYS = ["ann", "ü%}:", "x".repeat(300)];
 
-const HOUR_MS = 3_600_000;
+export const HOUR_MS = 3_600_000;
 
 const WITH_ID = { policy: "fixed", key: "once", cost: 2 };
 const JOB = { policy: "bucket", key: "job", cost: 5 };
 const REFUNDED = { policy: "refunds", key: "ann", cost: 3 };
-const ON_MOVED_PERIOD = { policy: "billing", key: "ann", plan: "moved" };
+export const BLOCKED = { policy: "fixed", key: "blocked" };
+export const ON_MOVED_PERIOD = { policy: "billing", key: "ann", plan: "moved" };
 const PERMIT = { policy: "permits", key: "job", cost: 1 };
 
-async function usageOf(limiter: Limiter, request: { policy: string; key: string; plan?: string }) {
+async function usageOf(
+  limiter: StoryLimiter,
+  request: { policy: string; key: string; plan?: string },
+) {
   const { policy, key, plan } = request;
   const { limits } = await limiter.usage({ policy, key, plan });
   return { used: limits[0]?.used, held: limits[0]?.held };
 }
 
 /** Takes 3 units from each key under each policy. By default, this is the part of the story that gossip supports. */
-export async function writeCounts(limiter: Limiter, policies = DIVISIBLE): Promise<void> {
+export async function writeCounts(limiter: StoryLimiter, policies = DIVISIBLE): Promise<void> {
   for (const policy of Object.keys(policies)) {
     for (const key of KEYS) assert.ok((await limiter.check({ policy, key, cost: 3 })).allowed);
   }
 }
 
-export async function expectCounts(limiter: Limiter, policies = DIVISIBLE): Promise<void> {
+export async function expectCounts(limiter: StoryLimiter, policies = DIVISIBLE): Promise<void> {
   for (const policy of Object.keys(policies)) {
     for (const key of KEYS) {
       const usage = await usageOf(limiter, { policy, key });
@@ -85,14 +96,14 @@ export async function expectCounts(limiter: Limiter, policies = DIVISIBLE): Prom
   }
 }
 
-export async function writeStory(limiter: Limiter): Promise<void> {
+export async function writeStory(limiter: StoryLimiter): Promise<void> {
   await writeCounts(limiter, COUNTING);
 
   // Ids, open reservations and a block.
   await limiter.check(WITH_ID, { id: "order-1" });
   await limiter.reserve(JOB, { id: "job-1", ttl: "1h" });
   await limiter.reserve(PERMIT, { id: "job-2", ttl: "1h" });
-  await limiter.block({ policy: "fixed", key: "blocked" }, "1h");
+  await limiter.block(BLOCKED, "1h");
 
   // A unit, a change of plan, and a billing period that moves.
   await limiter.check({ policy: "ai", key: "ann", cost: { tokens: 7 } });
@@ -108,15 +119,20 @@ export async function writeStory(limiter: Limiter): Promise<void> {
 }
 
 /** Asserts that the limiter has the counts of `writeStory`. Call it only once: it changes them. */
-export async function expectStory(limiter: Limiter): Promise<void> {
+export async function expectStory(limiter: StoryLimiter): Promise<void> {
+  await expectStoryNumbers(limiter);
+  await expectStoryTimes(limiter);
+}
+
+/** The part of `expectStory` that also holds on a real clock, as long as no window has ended. */
+export async function expectStoryNumbers(limiter: StoryLimiter): Promise<void> {
   await expectCounts(limiter, COUNTING);
-  await expectIdsAndBlock(limiter);
+  await expectIds(limiter);
   await expectUnitsAndPlans(limiter);
-  await expectMovedPeriod(limiter);
   await expectRefund(limiter);
 }
 
-async function expectIdsAndBlock(limiter: Limiter): Promise<void> {
+async function expectIds(limiter: StoryLimiter): Promise<void> {
   await limiter.check(WITH_ID, { id: "order-1" });
   assert.deepEqual(
     await usageOf(limiter, WITH_ID),
@@ -130,12 +146,9 @@ async function expectIdsAndBlock(limiter: Limiter): Promise<void> {
   await limiter.settle({ id: "job-2", ttlMs: HOUR_MS, requests: [PERMIT] });
   assert.deepEqual(await usageOf(limiter, JOB), { used: 1, held: 0 });
   assert.deepEqual(await usageOf(limiter, PERMIT), { used: 0, held: 0 });
-
-  const blocked = await limiter.check({ policy: "fixed", key: "blocked" });
-  assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: HOUR_MS });
 }
 
-async function expectUnitsAndPlans(limiter: Limiter): Promise<void> {
+async function expectUnitsAndPlans(limiter: StoryLimiter): Promise<void> {
   assert.deepEqual(await usageOf(limiter, { policy: "ai", key: "ann" }), { used: 7, held: 0 });
   assert.equal((await limiter.usage({ policy: "saas", key: "ann" })).plan, "pro");
 
@@ -144,7 +157,10 @@ async function expectUnitsAndPlans(limiter: Limiter): Promise<void> {
   assert.equal(remaining, 5, "the count of a limit that was not in force");
 }
 
-async function expectMovedPeriod(limiter: Limiter): Promise<void> {
+async function expectStoryTimes(limiter: StoryLimiter): Promise<void> {
+  const blocked = await limiter.check(BLOCKED);
+  assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: HOUR_MS });
+
   // The story took 4 units in February, and one more after the period had moved to begin on the 15th.
   const { used, previous, periodEnd, resetAt } = (await limiter.usage(ON_MOVED_PERIOD)).limits[0]!;
   assert.deepEqual(
@@ -159,7 +175,7 @@ async function expectMovedPeriod(limiter: Limiter): Promise<void> {
   );
 }
 
-async function expectRefund(limiter: Limiter): Promise<void> {
+async function expectRefund(limiter: StoryLimiter): Promise<void> {
   assert.deepEqual(await usageOf(limiter, REFUNDED), { used: 3, held: 3 });
   await limiter.settle({ id: "job-4", ttlMs: HOUR_MS, requests: [REFUNDED] }, 1);
   assert.deepEqual(await usageOf(limiter, REFUNDED), { used: 4, held: 0 });

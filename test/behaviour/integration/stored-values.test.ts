@@ -1,5 +1,5 @@
 // Nodes of an earlier version share the counts of plain limits with this one. The fixture has the Redis keys, decisions
-// and values of version 0.1. Do not record it again: if a value must change, raise KEY_VERSION.
+// and values of version 0.1. Do not record it again. If a value must change, follow docs/design/formats.md.
 //
 // Each test replays the recorded checks of one policy on a real Redis, at their recorded times. After each check, the
 // decision and the stored bytes must equal the recording.

@@ -1,0 +1,23 @@
+// This version reads what it writes. These tests also save new samples, as docs/design/formats.md describes.
+
+import { syncBuiltinESMExports } from "node:module";
+import os from "node:os";
+import { beforeEach, test, vi } from "vitest";
+import { FORMATS, type FormatName, recordSample, testOptionsOf } from "./samples.ts";
+
+// The name of a node has that of its machine, which does not belong in a sample.
+beforeEach(() => {
+  vi.spyOn(os, "hostname").mockImplementation(() => "sample");
+  syncBuiltinESMExports();
+});
+
+// The table needs a real PostgreSQL, so test/outside/upgrade/postgres-sample.test.ts records it.
+const names = Object.keys(FORMATS).filter((name) => name !== "postgres-table") as FormatName[];
+
+for (const name of names) {
+  test(
+    `${name}: a sample of this version can be recorded and read`,
+    testOptionsOf(name),
+    (context) => recordSample(context, name),
+  );
+}
