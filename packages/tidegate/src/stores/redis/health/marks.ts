@@ -15,7 +15,7 @@ const MARK_TTL_US = DAY_US;
  * All versions of Tidegate share the mark, so its name and layout must stay.
  */
 const UPDATE_MARK = `
-local since, writes, format = string.match(redis.call('MGET', KEYS[1])[1] or '', '^(%d+) (%d+) ?(%w*)$')
+local since, writes, format = string.match(redis.call('MGET', KEYS[1])[1] or '', '^(%d+) (%d+) (%w+)$')
 since, writes = since or table.concat(redis.call('TIME')), (writes or 0) + 1
 redis.call('SET', KEYS[1], since .. ' ' .. writes .. ' ${KEY_VERSION}', 'PX', ${MARK_TTL_US / 1_000})
 return since .. ' ' .. writes .. ' ' .. (format or '')`;

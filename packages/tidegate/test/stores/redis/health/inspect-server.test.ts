@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { createKeyNames } from "../../../../src/stores/redis/protocol/key.ts";
+import { createKeyNames, KEY_VERSION } from "../../../../src/stores/redis/protocol/key.ts";
 import { RedisStore } from "../../../../src/stores/redis/redis-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { settled } from "../../../support/manual-timer.ts";
@@ -17,9 +17,9 @@ async function warningsOf(firstInfo: string | Error, laterInfo = firstInfo): Pro
   const clock = createManualClock();
   const warnings: string[] = [];
   const send = async (_key: string, [, script]: string[]) => {
-    // The store detects lost data by a mark, "since writes". A count of writes that rises shows that none was lost.
+    // The store detects lost data by a mark, "since writes format". If its writes rise, none was lost.
     const writesMark = script!.includes("since");
-    if (writesMark) return `1 ${clock.now()}`;
+    if (writesMark) return `1 ${clock.now()} ${KEY_VERSION}`;
 
     const readsInfo = script!.includes("'INFO'");
     if (!readsInfo) return [1];
