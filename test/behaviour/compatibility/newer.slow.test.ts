@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { createHmac, hash } from "node:crypto";
 import { brotliCompressSync, crc32 } from "node:zlib";
-import { createLimiter } from "tidegate";
+import { createLimiter, type Grant } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
@@ -17,6 +17,7 @@ import { type TestContext, test } from "vitest";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/step-store.ts";
 import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { openPeer, SECRET } from "./gossip-format.ts";
+import { openShop } from "./grant-format.ts";
 import { limiterOn, type ObjectRow, openObjects, redisWith } from "./library-formats.ts";
 import { openAdminPeer } from "./peer-format.ts";
 import { type DatabaseRows, startWith } from "./sample-service.ts";
@@ -98,6 +99,22 @@ test("a Worker and a Durable Object of different versions reject each other", as
   for (const store of stores) {
     await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);
   }
+});
+
+test("a saved grant in a newer format is rejected, and nothing is charged", async () => {
+  const { limiter } = openShop();
+  const request = { policy: "api", key: "ann" };
+  const grant = limiter.prepareGrant(request, { id: "a", units: 5, limit: "month" });
+  assert.equal(grant.version, 1);
+
+  // A newer format may keep the fields and change their meaning, or have other fields.
+  for (const newer of [{ ...grant, version: 2 }, { version: 2 } as Grant]) {
+    await assert.rejects(limiter.check({ ...request, grants: [grant, newer] }), {
+      code: "INVALID_REQUEST",
+      message: /^grants\[1\] has the format 2, which needs a newer version of Tidegate/,
+    });
+  }
+  assert.equal((await limiter.usage(request)).limits[0]!.used, 0);
 });
 
 // Redis

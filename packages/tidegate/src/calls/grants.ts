@@ -8,7 +8,7 @@ import { readInstant } from "../options/instant.ts";
 import { MAX_UNITS, optionError, positiveInteger, validateOptions } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import { hasField } from "../platform/untyped.ts";
-import { gossipError } from "../policy/grants/carried-grants.ts";
+import { GRANT_VERSION, gossipError } from "../policy/grants/carried-grants.ts";
 import type { Grant as CarriedGrant, GrantOptions } from "../policy/grants/grant-options.ts";
 import { findGrantedWindow, type Grant } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
@@ -38,7 +38,13 @@ export function prepareGrant(
 
   const history = { earlier: undefined, lastLimits: resolved.target.limits };
   const grant = resolveGrant(context, resolved, options, history);
-  return { id: options.id, policy: resolved.entry.name, key: resolved.key, ...grant };
+  return {
+    version: GRANT_VERSION,
+    id: options.id,
+    policy: resolved.entry.name,
+    key: resolved.key,
+    ...grant,
+  };
 }
 
 /**

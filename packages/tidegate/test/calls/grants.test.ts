@@ -208,6 +208,8 @@ test("a request with anything but whole grants is rejected, and takes nothing", 
     [{ ...grant, units: "5" }],
     [{ ...grant, at: "today" }],
     [{ ...grant, ids: [] }],
+    [{ ...grant, version: "1" }],
+    [null],
   ]) {
     await assert.rejects(limiter.check({ ...request, grants: grants as never }), {
       code: "INVALID_REQUEST",

@@ -8,6 +8,9 @@ import { asRecord } from "../../platform/untyped.ts";
 import type { Grant } from "./grant-options.ts";
 import { type GrantEntry, toEntry } from "./granted-window.ts";
 
+/** Applications keep their grants, so each earlier version must stay readable. See docs/design/formats.md. */
+export const GRANT_VERSION = 1;
+
 const REMEDY =
   "save the whole result of limiter.prepareGrant(), and parse it if you save it as text";
 
@@ -36,6 +39,7 @@ export function readCarriedGrants(
 
   const byId = new Map<string, GrantEntry>();
   for (const [index, grant] of grants.entries()) {
+    rejectNewerVersion(grant, index);
     if (!isGrant(grant)) {
       const problem = {
         path: ["grants", index],
@@ -65,11 +69,23 @@ export function gossipError(): Error {
 /** An application that caches its customers passes the same objects again, and their windows need no new search. */
 const entryOf = memoize((grant: Grant) => toEntry(grant));
 
+/** After a rollback, a grant may be in a newer format. Skipping it would silently take away paid units. */
+function rejectNewerVersion(grant: unknown, index: number): void {
+  const { version } = asRecord(grant);
+  const isNewer = typeof version === "number" && version > GRANT_VERSION;
+  if (!isNewer) return;
+
+  const wrong = `has the format ${version}, which needs a newer version of Tidegate`;
+  const remedy = "upgrade this process to the version that prepared the grant";
+  throw invalid({ path: ["grants", index], wrong, remedy }, "INVALID_REQUEST");
+}
+
 /** The grant has been through the application's database, so its type proves nothing. */
 function isGrant(value: unknown): value is Grant {
   if (!isRecord(value)) return false;
 
-  const { id, policy, key, limit, units, at, periodEnd, period, ids } = value;
+  // Tidegate 0.1 wrote version 1 without naming it.
+  const { version = 1, id, policy, key, limit, units, at, periodEnd, period, ids } = value;
   const { per, end } = asRecord(period);
   const hasNames = [id, policy, key, limit, per].every(isString);
   const hasTimes = [at, periodEnd, end].every(
@@ -78,7 +94,7 @@ function isGrant(value: unknown): value is Grant {
   const hasUnits =
     typeof units === "number" && Number.isInteger(units) && units > 0 && units <= MAX_UNITS;
   const hasIds = Array.isArray(ids) && ids.length > 0 && ids.every(isPairOfStrings);
-  return hasNames && hasTimes && hasUnits && hasIds;
+  return version === GRANT_VERSION && hasNames && hasTimes && hasUnits && hasIds;
 }
 
 function isPairOfStrings(value: unknown): boolean {

@@ -24,6 +24,8 @@ export interface GrantOptions {
  * Extra units for one key, as Limiter.prepareGrant() returns them. Save the whole object as JSON, and do not change it.
  */
 export interface Grant {
+  /** For Tidegate: the version of this format. A grant without one has version 1. */
+  readonly version?: number;
   /** Of several grants with the same id, only the earliest counts. */
   readonly id: string;
   /** Requests of other policies ignore the grant. */
