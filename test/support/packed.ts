@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 const run = promisify(execFile);
@@ -43,15 +44,19 @@ export const userEnvironment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !LEFT_OUT.some((pattern) => pattern.test(name))),
 );
 
-/** Writes a tarball of each package into a directory. Returns their paths by the names above. */
+/**
+ * Writes a tarball of each package into a directory. Returns their paths by the names above.
+ * @param repository the folder with the sources. Default: this checkout.
+ */
 export async function packPackages(
   directory: string,
   names: readonly string[] = PACKAGE_NAMES,
+  repository = fileURLToPath(ROOT),
 ): Promise<Map<string, string>> {
   const tarballs = new Map<string, string>();
   for (const name of names) {
     const known = new Set(readdirSync(directory));
-    const options = { cwd: new URL(`packages/${name}`, ROOT), env: userEnvironment };
+    const options = { cwd: join(repository, "packages", name), env: userEnvironment };
     await run("npm", ["pack", "--pack-destination", directory], options);
 
     const made = readdirSync(directory).find((file) => file.endsWith(".tgz") && !known.has(file));

@@ -31,7 +31,8 @@ export type ServiceClients = ReturnType<typeof adminOf> & { readonly client: Sto
 /** Makes nine changes, which include an undo and each kind but a grant. Then makes three checks for the history. */
 export async function writeChanges(node: ServiceClients): Promise<void> {
   const limits = [{ algorithm: "fixed-window", limit: 77, window: "1d" }];
-  await node.call("PUT", "/policies/added", { definition: { limits } });
+  // In the test of an upgrade, this policy counts in Redis, on a machine that may be busy.
+  await node.call("PUT", "/policies/added", { definition: { limits, timeout: "1s" } });
   await node.override({ key: "vip:*", limits }, "fixed");
   await node.override({ key: "bob", plan: "pro" }, "saas");
   await node.override({ key: "eve", blocked: true, until: "2099-01-01T00:00:00Z" }, "fixed");

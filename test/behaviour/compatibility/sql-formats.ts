@@ -54,7 +54,7 @@ export function openPostgres(connectionString: string): RowDatabase {
   };
 }
 
-interface PostgresTable {
+export interface PostgresTable {
   /** The SQL that has created the table. */
   readonly schema: string;
   readonly rows: { name: string; state: string; expires: number }[];

@@ -53,7 +53,9 @@ function configurationOf(name: string, ports: readonly number[], flags: string):
 export async function serveIsolates(file: string, count: number, flags = "") {
   const name = `isolates-${++served}`;
   const options = ["--bundle", "--format=esm", "--external:cloudflare:*", `--outfile=${name}.js`];
-  await run(bin("esbuild"), file, ...options);
+  /** The next `start` serves this Worker, whose objects find the data of the previous one. */
+  const bundle = (worker: string) => run(bin("esbuild"), worker, ...options);
+  await bundle(file);
   mkdirSync(join(project, name));
 
   const ports = await Promise.all(Array.from({ length: count }, freePort));
@@ -84,5 +86,5 @@ export async function serveIsolates(file: string, count: number, flags = "") {
   }
 
   await start();
-  return { urls, start, kill, signal: (signal: NodeJS.Signals) => child.kill(signal) };
+  return { urls, bundle, start, kill, signal: (signal: NodeJS.Signals) => child.kill(signal) };
 }

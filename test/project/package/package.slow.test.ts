@@ -343,11 +343,8 @@ describe("the service and its command", () => {
     assert.match(stdout, /tidegate\.example\.yaml/);
   });
 
-  // The former release is this one by default. TIDEGATE_FORMER_RELEASE names a directory with another one installed.
+  // test/outside/upgrade runs the same from the first release.
   test("a rolling upgrade and a rollback keep every count", { skip: withoutRedis }, (context) =>
-    upgradeAndRollBack(context, {
-      former: process.env.TIDEGATE_FORMER_RELEASE ?? consumer,
-      next: consumer,
-    }),
+    upgradeAndRollBack(context, { former: consumer, next: consumer }),
   );
 });
