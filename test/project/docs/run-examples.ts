@@ -10,7 +10,7 @@ import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { Terminal } from "tidegate-test-support/terminal";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { ROOT, read } from "../../tidy/repository-files.ts";
-import { isExempt, outputOf, programsOf } from "./programs.ts";
+import { isExempt, outputOf, type Program, programsOf } from "./programs.ts";
 
 const REDIS = "redis://127.0.0.1:6379";
 const DEMO = /npm run example -- demo/g;
@@ -33,10 +33,10 @@ function scriptsOf(blocks: readonly CodeBlock[]) {
   });
 }
 
-/** Starts a service with the page's configuration, or else with the example file. */
-function startService(blocks: readonly CodeBlock[]) {
+/** Starts a service with the page's configuration, or else with the default. */
+function startService(blocks: readonly CodeBlock[], defaultYaml: string) {
   const yaml = blocks.find(({ flags }) => flags.file === "tidegate.yaml")?.code;
-  return startTidegate(yaml ?? read("packages/server/tidegate.example.yaml"));
+  return startTidegate(yaml ?? defaultYaml);
 }
 
 async function writeYamlFiles(terminal: Terminal, blocks: readonly CodeBlock[]): Promise<void> {
@@ -50,20 +50,33 @@ async function runAndCompare(terminal: Terminal, code: string, output: string | 
   if (output !== undefined) assert.equal(stdout.trim(), output.trim());
 }
 
+interface RunOptions {
+  /** The service's configuration, if the page has none. Default: the example file. */
+  readonly defaultYaml?: string;
+  /** Chooses programs without an output. They run to their last line, which shows that their options are valid. */
+  readonly alsoLoad?: (program: Program) => boolean;
+}
+
 /** Rejects if an example fails, or prints another output than the page shows. */
-export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
+export async function runExamples(
+  page: string,
+  blocks: readonly CodeBlock[],
+  options: RunOptions = {},
+) {
+  const { defaultYaml = read("packages/server/tidegate.example.yaml"), alsoLoad } = options;
   const programs = programsOf(page, blocks);
   // All programs are written, since they may import each other. Only tests and those with an output are run.
   const runnable = programs.filter(({ code, output }) => output || code.includes('"node:test"'));
+  const loaded = programs.filter((program) => !runnable.includes(program) && alsoLoad?.(program));
   const scripts = scriptsOf(blocks);
 
-  const allCode = [...runnable, ...scripts].map(({ code }) => code).join();
+  const allCode = [...runnable, ...loaded, ...scripts].map(({ code }) => code).join();
   const needsRedis = allCode.includes(REDIS);
   const runsDemo = allCode.match(DEMO) !== null;
   if (withoutRedis && (needsRedis || runsDemo)) return;
 
   const redis = needsRedis ? await startRedis() : undefined;
-  const service = NEEDS_SERVICE.test(allCode) ? await startService(blocks) : undefined;
+  const service = NEEDS_SERVICE.test(allCode) ? await startService(blocks, defaultYaml) : undefined;
   const terminal = new Terminal();
   Object.assign(terminal.ports, {
     6379: redis?.port,
@@ -80,6 +93,12 @@ export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
 
     for (const { file, output } of runnable) {
       await runAndCompare(terminal, `node --conditions=@tidegate/source programs/${file}`, output);
+    }
+    for (const { file } of loaded) {
+      // The program may be a server, which does not end by itself.
+      await terminal.run(
+        `node --conditions=@tidegate/source --import ./programs/${file} -e 'process.exit()'`,
+      );
     }
     for (const { code, output } of scripts) await runAndCompare(terminal, code, output);
   } finally {

@@ -1,0 +1,14 @@
+// The examples of the first release that no longer work as they stand. Each needs an upgrade step in the changelog.
+// examples.test.ts takes these steps as a user would, and the examples must then work again.
+
+export interface UpgradeStep {
+  /** Words of the step in CHANGELOG.md. Line breaks do not matter. */
+  readonly changelog: string;
+  /** A file of the first release, such as "docs/recipes/plans.md". */
+  readonly file: string;
+  /** Each occurrence of this text in the file is replaced. */
+  readonly before: string;
+  readonly after: string;
+}
+
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [];
