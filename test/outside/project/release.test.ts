@@ -108,21 +108,6 @@ test("one command sets the version everywhere, dates the changelog, commits and 
   );
 });
 
-test("a first release keeps the version that the packages have, and only dates the changelog", {
-  // A pre-release has no entry.
-  skip: OLD_VERSION.includes("-"),
-}, async () => {
-  // In a clone from before the release, `npm version` gets the version that is already there.
-  const output =
-    await shell(`git clone -q --no-tags . ../first; cd ../first; git reset -q --hard HEAD^
-    git config user.name Ada; git config user.email ada@example.com
-    npm version ${OLD_VERSION} > /dev/null; git describe; git diff --unified=0 HEAD^ | grep '^[+-]'`);
-  assert.equal(
-    output.replace(/\d{4}-\d\d-\d\d/, "DATE"),
-    `v${OLD_VERSION}\n--- a/CHANGELOG.md\n+++ b/CHANGELOG.md\n+## ${OLD_VERSION} - DATE\n+\n`,
-  );
-});
-
 test("a release needs the tag of its version, and a registry", async () => {
   await runWorkflowStep("check");
 

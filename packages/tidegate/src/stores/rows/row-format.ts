@@ -33,7 +33,10 @@ import type {
   SavedRow,
 } from "./saved-row.ts";
 
-/** Raise it with each change of the rows, or of the meaning of an algorithm's numbers under the same rule. */
+/**
+ * Covers the rows, and the meaning of an algorithm's numbers under the same rule. A new version needs a reader for the
+ * earlier ones; see docs/design/formats.md.
+ */
 const VERSION = 3;
 
 const TAG = {

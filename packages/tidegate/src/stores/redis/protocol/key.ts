@@ -12,7 +12,10 @@ import { optionError } from "../../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../../policy/counted-key.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
 
-/** Version of the stored format. Values of other versions are never read; data-watch.ts reports their nodes. */
+/**
+ * A part of each key's name. Do not raise it: the values under other names are never read, so all counts would start
+ * again. See docs/design/formats.md. data-watch.ts reports nodes that have another one.
+ */
 export const KEY_VERSION = "v3";
 
 /** "}" would end the hash tag, "%" begins an escape, and UTF-8 would encode all lone surrogates alike. */
