@@ -157,7 +157,9 @@ describe(`the examples of ${FIRST_RELEASE}`, { tags: "release" }, () => {
 
   test("the chart accepts the values of deploy/helm/values.yaml", () => {
     const file = "deploy/helm/values.yaml";
-    const args = ["template", join(ROOT, "deploy/helm"), "--values", join(release, file)];
+    // The user must also choose a place for the counts.
+    const values = ["--values", join(release, file), "--set", "counts.trialValkey=true"];
+    const args = ["template", join(ROOT, "deploy/helm"), ...values];
     return explainFailure(file, () => run("helm", args));
   });
 
