@@ -1,0 +1,20 @@
+// The `prepare` script: builds the library and the command when another project installs this repository from a git
+// URL. npm then clones the repository, installs its packages, runs this script, and packs the `files` of package.json.
+// It runs no other script before it packs, not even `prepack`.
+//
+// npm also runs `prepare` after each `npm install` or `npm ci` in a clone. Those must not build: a clone runs from its
+// sources, and the install of `npm start` has no build tools.
+
+import { spawnSync } from "node:child_process";
+import { join, sep } from "node:path";
+import { root } from "./setup/packages.mjs";
+
+// npm sets INIT_CWD to the folder in which it was started.
+const startFolder = process.env.INIT_CWD ?? root;
+const wasStartedInClone = join(startFolder, sep).startsWith(root);
+
+if (!wasStartedInClone) {
+  const build = [join(root, "scripts", "build.mjs"), "tidegate", "server"];
+  const { status } = spawnSync(process.execPath, build, { stdio: "inherit" });
+  process.exit(status ?? 1);
+}
