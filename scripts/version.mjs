@@ -24,7 +24,7 @@ const BEFORE = [
   /ln -sfn /,
 ];
 /** These record the past. */
-const HISTORY = /^(CHANGELOG\.md|findings\/|docs\/(design\/|measurements\/|benchmarks\.md))/;
+const HISTORY = /^(CHANGELOG\.md|docs\/(design\/|measurements\/|benchmarks\.md))/;
 
 const git = (...args) => execFileSync("git", args, { cwd: root, encoding: "utf8" });
 const read = (file) => readFileSync(join(root, file), "utf8");

@@ -159,7 +159,8 @@ describe("any client", { skip: withoutRedis }, () => {
 
   test("a check that sends the script's text counts under the same key, whatever the keyPrefix", async (t) => {
     // Like a Cluster of ioredis 5.4.1, this client prefixes keys only for commands in lower case.
-    // See findings/ioredis-key-prefix-needs-lower-case.sh.
+    // That version looks up a command's keys by its name as written. So "evalsha", followed by "EVAL" after NOSCRIPT,
+    // would keep two counts for one caller.
     const client = {
       isCluster: true,
       options: { keyPrefix: "app:" },

@@ -160,7 +160,7 @@ export function ioredisOptions(
         const name = redisKey(`${options.keyPrefix ?? ""}tidegate`, "api", requests[0]!.key);
         assert.ok(names.flat().includes(name), name);
         // No call was redirected, unless `stringNumbers` makes ioredis lose its slots.
-        // See findings/ioredis-string-numbers-lose-slots.sh.
+        // ioredis 6.0.0 then compares slot numbers as strings, and skips a range such as "8192" to "16383".
         if (!options.stringNumbers) assert.deepEqual(await readRedirections(), before);
 
         await Promise.all(servers.map((server) => server.client.script("FLUSH")));

@@ -93,7 +93,7 @@ test("one command sets the version everywhere, dates the changelog, commits and 
   assert.equal(await shell("git status --short; git -C ../origin tag"), `v${NEW_VERSION}\n`);
 
   // Only files about the past may keep the former version. Lock files have other packages of the same version.
-  const past = "':!CHANGELOG.md' ':!findings' ':!docs/design' ':!docs/measurements'";
+  const past = "':!CHANGELOG.md' ':!docs/design' ':!docs/measurements'";
   // Matches the exact version, but no range such as ^1.2.0, and no part of a longer number.
   const findFormer = `git grep -I -E '(^|[^0-9.^])${OLD_VERSION.replaceAll(".", "[.]")}([^0-9]|$)'`;
   const leftOver = await shell(
