@@ -38,9 +38,12 @@ const DEBIAN = {
 };
 if (isRelease) DEBIAN.memcached = "memcached";
 
+const SHELLCHECK = "shellcheck=0.11.0";
+const PYTHON_LINTERS = "mypy==2.5.0 ruff==0.17.8";
+
 const CONDA = [
   "actionlint=1.7.12",
-  "shellcheck=0.11.0",
+  SHELLCHECK,
   "selene=0.29.0",
   "caddy=2.11.2",
   "traefik=3.7.1",
@@ -81,7 +84,7 @@ const PYTHON_PACKAGES = [
   "gguf==0.19.0",
   PYTHON_HOSTS,
   "slowapi==0.1.10 djangorestframework==3.18.3 django==5.2.20",
-  "mypy==2.5.0 ruff==0.17.8",
+  PYTHON_LINTERS,
 ];
 
 /** The oldest and the newest Python that the client supports. */
@@ -122,7 +125,16 @@ export function installOtherPrograms() {
   return problems.find((problem) => problem !== undefined);
 }
 
-/** Returns the variables through which the tests find everything that the two functions above install. */
+/** Installs only the linters, and the frameworks whose types mypy reads. */
+export function installLinters() {
+  return (
+    installCondaProgram(SHELLCHECK) ??
+    installPythonPackage(PYTHON_LINTERS) ??
+    installPythonPackage(PYTHON_HOSTS)
+  );
+}
+
+/** Returns the variables through which the tests find everything that the functions above install. */
 export function programEnvironment() {
   const pythonPath = PYTHON_PACKAGES.map(pythonDirectory);
   const path = [

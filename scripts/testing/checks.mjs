@@ -11,30 +11,34 @@ const MAX_PATHS = 300;
 
 const typeCheck = (project) => ({
   title: `Types (${project})`,
-  program: "typescript/bin/tsc",
+  program: "node_modules/typescript/bin/tsc",
   // With several threads, each would check the shared types again.
   args: ["-p", project, "--singleThreaded"],
 });
 
 const biomeCheck = (paths) => ({
   title: "Lint and format (biome)",
-  program: "@biomejs/biome/bin/biome",
-  args: ["check", "--no-errors-on-unmatched", ...paths],
+  program: "node_modules/@biomejs/biome/bin/biome",
+  args: ["check", "--error-on-warnings", "--no-errors-on-unmatched", ...paths],
 });
 
 const LUA_FORMAT = {
   title: "Format of Lua (StyLua)",
-  program: "@johnnymorganz/stylua-bin/run.js",
+  program: "node_modules/@johnnymorganz/stylua-bin/run.js",
   args: ["--check", "packages/tidegate/src", "packages/control/src", "packages/server/src"],
 };
 
-const TYPES = [typeCheck("tsconfig.json"), typeCheck("packages/server/dashboard/tsconfig.json")];
+const TYPES = [
+  typeCheck("tsconfig.json"),
+  typeCheck("packages/server/dashboard/tsconfig.json"),
+  { title: "Types (JavaScript)", program: "scripts/lint/main.ts", args: ["javascript"] },
+];
 const IMPORTS = {
   title: "Imports (dependency-cruiser)",
-  program: "dependency-cruiser/bin/dependency-cruiser.mjs",
+  program: "node_modules/dependency-cruiser/bin/dependency-cruiser.mjs",
   args: ["packages"],
 };
-const UNUSED = { title: "Unused code (knip)", program: "knip/bin/knip.js", args: [] };
+const UNUSED = { title: "Unused code (knip)", program: "node_modules/knip/bin/knip.js", args: [] };
 
 export function checkAll() {
   return runChecks([...TYPES, biomeCheck(["."]), LUA_FORMAT, IMPORTS, UNUSED]);
@@ -49,12 +53,12 @@ export function checkChanges() {
   return runChecks([...TYPES, biomeCheck(needsAll ? ["."] : changed), LUA_FORMAT]);
 }
 
-/** Runs all of them, also after a failure. Each `program` is a path in node_modules. */
+/** Runs all of them, also after a failure. Each `program` is a path in the repository. */
 async function runChecks(checks) {
   const codes = [];
   for (const { title, program, args } of checks) {
     console.log(title);
-    codes.push(await runNode([join(root, "node_modules", program), ...args], process.env));
+    codes.push(await runNode([join(root, program), ...args], process.env));
   }
   return codes.every((code) => code === 0);
 }

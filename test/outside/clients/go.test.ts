@@ -1,4 +1,4 @@
-// The Go client, apart from the shared cases of cases.test.ts: its pages, its formatting, and its own tests in Go.
+// The Go client, apart from the shared cases of cases.test.ts: its pages, and its own tests in Go.
 //
 // A page is followed in a fresh terminal, as a reader would. `block(text)` returns the first code block of the page
 // that contains the text, which may be a file, a command or the expected output.
@@ -65,12 +65,6 @@ test("the recipes print their results, and the admin commands still work", () =>
     // The busiest keys belong to the policies that the recipes have used.
     assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
   }));
-
-test("the Go client passes gofmt and go vet", async () => {
-  assert.equal(await runInClient("gofmt -l ."), "");
-  // This leaves out the gRPC interceptors, for which vet would first analyse all of gRPC.
-  await runInClient("go vet . ./internal/...");
-});
 
 // The race detector leaves out the interceptors, because it would compile all of gRPC again.
 for (const target of ["./...", "-race ."]) {

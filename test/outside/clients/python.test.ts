@@ -1,4 +1,4 @@
-// The Python client, apart from the shared cases of cases.test.ts: its start page, its types, and its own tests.
+// The Python client, apart from the shared cases of cases.test.ts: its start page, and its own tests.
 //
 // Most of those are written in Python, in the files python-*.py beside this one. They share the service that starts
 // here, and find it through the variable URL. Its limits hardly refill, so the counts are exact.
@@ -33,16 +33,13 @@ afterAll(() => service.stop());
 const [program, ...pythonArgs] = PYTHON as [string, ...string[]];
 const env = { ...process.env, URL: `http://127.0.0.1:${service.httpPort}` };
 
-/** Runs Python in a folder of the repository, and fails with its output. */
-async function runPython(folder: string, ...command: string[]): Promise<void> {
-  const options = { cwd: join(ROOT, folder), env };
-  await promisify(execFile)(program, [...pythonArgs, ...command], options).catch((error) =>
+/** Runs a Python file of this folder, and fails with its output. */
+async function runTestFile(file: string): Promise<void> {
+  const options = { cwd: import.meta.dirname, env };
+  await promisify(execFile)(program, [...pythonArgs, file], options).catch((error) =>
     assert.fail(error.stdout + error.stderr),
   );
 }
-
-const runTestFile = (file: string) => runPython("test/outside/clients", file);
-const runTool = (...command: string[]) => runPython("clients/python", "-m", ...command);
 
 // The first test mostly waits for pip. With two places, the others run one at a time beside it.
 describe("the Python client", { concurrent: true }, () => {
@@ -64,12 +61,6 @@ describe("the Python client", { concurrent: true }, () => {
 
       assert.equal(await terminal.run(block("curl")), block("429\n"));
     }));
-
-  test("passes strict mypy and ruff", async () => {
-    await runTool("mypy", "--cache-dir=/dev/null", "src");
-    await runTool("ruff", "check", "--no-cache");
-    await runTool("ruff", "format", "--no-cache", "--diff");
-  });
 
   test("has no circle of imports", () => runTestFile("python-imports.py"));
 
