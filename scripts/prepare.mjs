@@ -9,6 +9,14 @@ import { spawnSync } from "node:child_process";
 import { join, sep } from "node:path";
 import { root } from "./setup/packages.mjs";
 
+// With --global, npm links its temporary clone into the global folder, deletes the clone, and reports success.
+if (process.env.npm_config_global === "true") {
+  console.error(
+    "npm cannot install Tidegate globally from a git URL. Leave out --global, and run `npx tidegate` in that folder.",
+  );
+  process.exit(1);
+}
+
 // npm sets INIT_CWD to the folder in which it was started.
 const startFolder = process.env.INIT_CWD ?? root;
 const wasStartedInClone = join(startFolder, sep).startsWith(root);

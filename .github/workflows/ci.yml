@@ -28,7 +28,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # The test of an upgrade needs the last release, and the choice of tests needs the base of the change.
+          # The tests of an upgrade build an older commit, and the choice of tests needs the base of the change.
           fetch-depth: 0
       - name: Install the installers
         run: |

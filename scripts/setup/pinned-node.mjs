@@ -1,4 +1,4 @@
-// Finds the Node version that package.json pins, whatever Node the machine has.
+// Finds the Node version that scripts/runtime/package.json pins, whatever Node the machine has.
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";

@@ -100,7 +100,10 @@ testRule("commands and files quoted in documents exist", documents, (_path, text
 test("the workspaces of the benchmarks, examples and tests have only devDependencies", () => {
   const workspaces: string[] = JSON.parse(read("package.json")).workspaces;
 
-  for (const folder of workspaces.filter((path) => !path.startsWith("packages/"))) {
+  const belongsToService = (path: string) =>
+    path.startsWith("packages/") || path === "scripts/runtime";
+
+  for (const folder of workspaces.filter((path) => !belongsToService(path))) {
     const names = Object.keys(manifestOf(folder).dependencies ?? {});
     assert.deepEqual(
       names,

@@ -13,11 +13,13 @@ import { afterAll, beforeAll, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 import { NEST_MAIN, NEST_PACKAGES, NEXT_PACKAGES, pinned } from "../frameworks/projects.ts";
 
-/** Its folder gets the tarballs, from the first block of docs/install.md. */
+/** Its folder gets the tarballs, from the command in docs/install.md. */
 const clone = new Terminal();
 beforeAll(async () => {
   clone.linkRepository();
-  await clone.run(codeBlocks("docs/install.md")[0]!.code);
+  await clone.run(
+    codeBlocks("docs/install.md").find(({ code }) => code.includes("npm pack"))!.code,
+  );
 });
 afterAll(() => clone.stop());
 
@@ -63,8 +65,9 @@ async function assertFourthIsDenied(
 
 test("the packed library runs the first program, and the service needs one more file", () =>
   followPage("docs/install.md", async (terminal, block) => {
-    assert.equal(block("npm pack"), codeBlocks("docs/install.md")[0]!.code);
-    await terminal.run(`npm init -y; cp ${clone.directory}/*.tgz .\n${block("npm install")}`);
+    // The set-up has run this block.
+    block("npm pack");
+    await terminal.run(`npm init -y; cp ${clone.directory}/*.tgz .\n${block("npm install ./")}`);
     await terminal.write("first.mjs", block("import "));
     assert.equal(await terminal.run("node first.mjs"), block("allowed, 1 left"));
 

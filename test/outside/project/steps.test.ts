@@ -7,7 +7,6 @@ import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { test } from "vitest";
-import { read } from "../../tidy/repository-files.ts";
 
 test("npm start prints a command that works", () =>
   followPage("README.md", async (terminal, block) => {
@@ -17,9 +16,6 @@ test("npm start prints a command that works", () =>
 
     const printedCurl = await eventually(() => /^ *(curl .*)$/m.exec(output())![1]!);
     assert.match(await terminal.run(printedCurl), /"allowed":true/);
-
-    const [, packCommand] = /`(npm pack .*?)`/.exec(read("README.md"))!;
-    assert.match(await terminal.run(packCommand!), /^tidegate-.*\.tgz$/m);
   }));
 
 test("grpcurl lists the service, and calls it", () =>
