@@ -984,11 +984,11 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 79 then
-      if n <= 47 then
-        if n <= 31 then
+    if n <= 84 then
+      if n <= 49 then
+        if n <= 32 then
           if n <= 23 then
             if n <= 16 then
               if n <= 10 then
@@ -1000,7 +1000,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[106](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[116](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1051,9 +1051,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[91](position, cost) -- checkOnce
+                              F[101](position, cost) -- checkOnce
                             end
-                          elseif costs then F[91](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[101](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1066,28 +1066,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[75] -- Settle.run
+                          run = F[83] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[142] -- TakeOrCharge.run
+                          run = F[152] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
-                          run = F[53] -- Extend.run
+                          run = F[61] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[102] -- Give.run
+                          run = F[112] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[126] -- ResetKey.run
+                          run = F[136] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[92] -- blockKey
+                          run = F[102] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[144] -- Usage.run
+                          run = F[154] -- Usage.run
                           break
                         end
-                        run = F[93] -- peekKeys
+                        run = F[103] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1104,9 +1104,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[104](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[114](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[105](levelsBefore, F[104](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[115](levelsBefore, F[114](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1116,7 +1116,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[110](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[120](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1125,7 +1125,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[124](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[134](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1224,20 +1224,20 @@ if nextKey or list and list[commandAt] then
                         key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                         isRead = true
                       until true
-                      if isRead or F[57](key) then return key end -- readUnusualValue
+                      if isRead or F[65](key) then return key end -- readUnusualValue
                       hasSkippedCount = true
                     end
                     key.states, key.metadata = { nil }, NONE
                     for index = 1, #key.limits do
                       local limit = key.limits[index]
-                      key.states[index] = F[61](limit.algorithm.width) -- Numbers.zeros
-                      if limit.entries and not isPeek then F[52](limit.entries) end -- Entries.delete
+                      key.states[index] = F[69](limit.algorithm.width) -- Numbers.zeros
+                      if limit.entries and not isPeek then F[60](limit.entries) end -- Entries.delete
                     end
                     return key
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[60](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[68](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1253,7 +1253,7 @@ if nextKey or list and list[commandAt] then
                       local algorithm = limit.algorithm
                       algorithm.advance(limit, state)
                       local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[47](limit, state, cost)) end -- TokenBucket.waitForSlot
+                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[53](limit, state, cost)) end -- TokenBucket.waitForSlot
                       if waitUs > 0 then
                         waits = waits or {}
                         waits[index] = waitUs
@@ -1265,7 +1265,7 @@ if nextKey or list and list[commandAt] then
                   end
                   F[6] = function(key, flags, details) -- PartAnswer.push
                     local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[55](key) or 0 -- Holds.heldUnits
+                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[63](key) or 0 -- Holds.heldUnits
                     if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                     length = length + 1
                     items[length] = flags
@@ -1297,7 +1297,7 @@ if nextKey or list and list[commandAt] then
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
                         local mark = units and key.states[index][limit.algorithm.mark] or 0
-                        if details.refunds and limit.isTokenBucket then mark = F[120](details.refunds[index], mark) end -- Refunds.issueMark
+                        if details.refunds and limit.isTokenBucket then mark = F[130](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1327,15 +1327,15 @@ if nextKey or list and list[commandAt] then
                     if code == 'tb' or code == 'lb' then
                       algorithm = F[17]() -- TokenBucket.define
                     elseif code == 'fw' then
-                      algorithm = F[36]() -- FixedWindow.define
+                      algorithm = F[37]() -- FixedWindow.define
                     elseif code == 'sw' then
-                      algorithm = F[45]() -- SlidingWindow.define
+                      algorithm = F[49]() -- SlidingWindow.define
                     elseif code == 'cw' then
                       algorithm = F[23]() -- CalendarWindow.define
                     elseif code == 'sl' then
-                      algorithm = F[43]() -- SlidingLog.define
+                      algorithm = F[46]() -- SlidingLog.define
                     elseif code == 'cc' then
-                      algorithm = F[32]() -- Concurrency.define
+                      algorithm = F[33]() -- Concurrency.define
                     else
                       return nil
                     end
@@ -1360,115 +1360,30 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   F[9] = function(parts, ...) -- Take.run
-                    local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter
+                    local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served
                     repeat
-                      local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter = ...
+                      local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter, served = ...
                       if not permit then
-                        options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
+                        options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[70](position, ttlUs, request, hash), isReservation, waiter and F[113](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served = permit ~= '' and permit, isNewPermit, receiptUs, position and F[78](position, ttlUs, request, hash), isReservation, waiter and F[123](waiter), served -- Records.fromArguments, OldestWaiters.decodeWaiter
                     until true
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[82](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[92](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[83](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[93](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
-                    local waitUs, delays
-                    repeat
-                      local delays2, hasSharedDenial = nil, false
-                      for index = 1, #parts do
-                        local part = parts[index]
-                        local position = part.position
-                        local key = changed[position] or F[3](position, false) -- KeyReader.read
-                        changed[position] = key
-                        local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
-                        if options_waiter and not (delay and delay.waitUs > 0) then delay = F[76](options_waiter, index, delay) end -- yieldToOlder
-                        if delay then
-                          delays2 = delays2 or {}
-                          delays2[index] = delay
-                          hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
-                        end
-                      end
-                      if not delays2 then
-                        waitUs, delays = 0
-                        break
-                      end
-                      if hasSharedDenial then
-                        local byName, byPart = {}, {}
-                        for index, part in ipairs(parts) do
-                          local position = part.position
-                          local key = changed[position] or F[3](position, false) -- KeyReader.read
-                          changed[position] = key
-                          local name = string.match(key.name, '({[^}]*})[^}]*$')
-                          local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
-                          caller.waitUs = math.max(caller.waitUs, delays2[index] and delays2[index].waitUs or 0)
-                          caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
-                          byName[name], byPart[index] = caller, caller
-                        end
-                        for index, part in ipairs(parts) do
-                          local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                          local waits = delays2[index] and delays2[index].waits
-                          if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
-                            local cost = part.cost
-                            local isCertain = false
-                            for index2, limit in ipairs(key.limits) do
-                              if waits[index2] and not limit.isSoft then
-                                local addition
-                                repeat
-                                  local limit2, state = key.limits[index2], key.states[index2]
-                                  if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
-                                    addition = nil
-                                    break
-                                  end
-                                  local held = F[55](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
-                                  if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
-                                    addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
-                                    break
-                                  end
-                                  if limit2.kind ~= 'sliding-window' then
-                                    addition = nil
-                                    break
-                                  end
-                                  local spent = math.max(state[2] - held, 0)
-                                  if spent + cost > limit2.capacity then
-                                    addition = nil
-                                    break
-                                  end
-                                  addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
-                                until true
-                                local total = addition and F[143](key, addition) -- Tallies.add
-                                if addition == nil or total > limit.capacity then isCertain = true end
-                              end
-                            end
-                            caller.hasCertainExcess = caller.hasCertainExcess or isCertain
-                          end
-                        end
-                        for index, part in ipairs(parts) do
-                          local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                          local blockUs = key.policy.blockUs
-                          if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
-                            local delay = delays2[index] or { waitUs = 0 }
-                            delay.blockedUs = caller.blockedUs
-                            if blockUs > 0 and caller.hasCertainExcess then
-                              F[111](key, blockUs) -- Metadata.block
-                              delay.blockedUs = blockUs
-                            end
-                            delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
-                            delays2[index] = delay
-                          end
-                        end
-                      end
-                      waitUs, delays = F[77](parts, delays2), delays2 -- longestWait
-                    until true
+                    local waitUs, delays = 0, nil
+                    if not options_served then waitUs, delays = F[87](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[114](queue) -- readOldest
+                        local oldest = F[124](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1497,11 +1412,29 @@ if nextKey or list and list[commandAt] then
                       if isAllowed and not (delay and delay.waitUs > 0) then
                         do
                           local cost = part.cost
+                          local spans = options_served and options_served[index]
                           local permit = cost > 0 and key.policy.hasPermits and options_permit
                           local refunds = options_receiptUs and F[13](key, options_receiptUs) -- Ledger.keepRefunds
                           local waits = delay and delay.waits
-                          local details = (waits or refunds) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
-                          F[10](key, cost, permit, details and details.units) -- KeyState.take
+                          local details = (waits or refunds or spans) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
+                          if spans then
+                            do
+                              local unitsByLimit = details.units
+                              for index2, limit in ipairs(key.limits) do
+                                local state, list2 = key.states[index2], spans[index2]
+                                limit.algorithm.advance(limit, state)
+                                local charged = 0
+                                for at = 2, #list2, 2 do
+                                  local span = { units = list2[at], ends = now + list2[at + 1] }
+                                  charged = charged + F[84](limit, state, span, list2[1]) -- chargeSpan
+                                end
+                                unitsByLimit[index2] = charged
+                              end
+                              if key.policy.hasCounts then F[122](key) end -- Metadata.storeChoice
+                            end
+                          else
+                            F[10](key, cost, permit, details and details.units) -- KeyState.take
+                          end
                           local isHeld = options_isReservation and cost > 0 and key.policy.hasCounts
                           local flags = 1 + (permit and 4 or 0) + (isHeld and 8 or 0)
                           F[6](key, flags, details) -- PartAnswer.push
@@ -1539,7 +1472,7 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[115](options_waiter, index) -- OldestWaiters.isBehind
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[125](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1552,7 +1485,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[70](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[78](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1563,12 +1496,12 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #limits do
                       local limit, state = limits[index], states[index]
                       local units, take = cost, limit.algorithm.take
-                      if limit.isSoft then units, take = F[58](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                      if limit.isSoft then units, take = F[66](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                       if units > 0 then take(limit, state, units, permit) end
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[112](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[122](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1580,7 +1513,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[72](reference.position, head .. encodedParts, ttlUs) -- storeRecord
+                  F[80](reference.position, head .. encodedParts, ttlUs) -- storeRecord
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1624,7 +1557,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[123](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[133](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1660,17 +1593,9 @@ if nextKey or list and list[commandAt] then
                     local spareUs = spare * limit.unitUs + (allTicks - ticks) / limit.rate
                     local waitUs = state[2] % limit.rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                     return waitUs > 0 and waitUs or 0
-                  end, take = F[18], charge = function(limit, state, units) -- takeFromBucket
-                    local used = F[19](limit, state) -- consumedOfBucket
-                    local charged = math.min(units, math.min(2 * limit.capacity, F[46](limit)) - used) -- maxUnits
-                    if charged > 0 then
-                      F[18](limit, state, charged) -- takeFromBucket
-                      local ceiling = math.max(used + charged, limit.capacity)
-                      state[2] = ceiling * limit.rate + state[2] % limit.rate
-                    end
-                  end, give = function(limit, state, units, mark, isRollback)
+                  end, take = F[18], charge = F[52], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
                     if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.unitUs > 0) then return 0 end
-                    local given = units <= limit.capacity and units or math.min(units, F[46](limit)) -- maxUnits
+                    local given = units <= limit.capacity and units or math.min(units, F[51](limit)) -- maxUnits
                     local allTicks = given * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local givenUs, givenTicks = given * limit.unitUs + (allTicks - ticks) / limit.rate, ticks
@@ -1762,19 +1687,19 @@ if nextKey or list and list[commandAt] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
                   return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                end, take = F[49], charge = F[50], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                end, take = F[56], charge = F[57], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
                   local start = math.abs(mark)
                   if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
                     local given = math.min(units, state[5])
                     state[2] = state[2] - given
                     state[5] = state[5] - given
                   else
-                    F[51](limit, state, units, start) -- WindowCount.give
+                    F[59](limit, state, units, start) -- WindowCount.give
                     state[5] = math.min(state[5], state[2])
                     if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
                   end
                   if state[5] == 0 then state[6] = 0 end
-                end, consumed = F[48], unusedFrom = function(limit, state) -- WindowCount.consumed
+                end, consumed = F[55], unusedFrom = function(limit, state) -- WindowCount.consumed
                   local allReturnAt = state[6]
                   if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
                   if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
@@ -1785,51 +1710,58 @@ if nextKey or list and list[commandAt] then
           elseif n <= 27 then
             if n <= 25 then
               if n <= 24 then
-                F[24] = function(rule) -- CalendarWindow.impliedId
+                F[24] = function(limit, state, span) -- CalendarWindow.chargeSpan
+                  local start, ends = state[1], state[3]
+                  if span.ends - start > ends - span.ends then return F[58](state, span.units, 4000000000000000) end -- WindowCount.takeUpTo
+                  if limit.keepsPrevious and span.ends - (start - (ends - start)) > start - span.ends then state[4] = math.min(state[4] + span.units, 4000000000000000) end
+                  return 0
+                end
+              else
+                F[25] = function(rule) -- CalendarWindow.impliedId
                   local period = string.match(rule, ',(%l+)')
                   if period == 'day' then
                     return '/1d'
                   elseif period == 'week' then return '/7d' end
                   return '/' .. period
                 end
-              else
-                F[25] = function(limit, oldState) -- CalendarWindow.move
-                  local state = { unpack(oldState) }
-                  limit.algorithm.advance(limit, state)
-                  local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
-                  local stillEarlier = state[6] ~= limit.ends and state[5] or 0
-                  state[5] = movedOwn + stillEarlier
-                  state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
-                  state[1], state[3] = limit.start, limit.ends
-                  return state
-                end
               end
             elseif n <= 26 then
-              F[26] = function(instant) -- scoreOf
-                if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
-                return cachedScore
+              F[26] = function(limit, oldState) -- CalendarWindow.move
+                local state = { unpack(oldState) }
+                limit.algorithm.advance(limit, state)
+                local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
+                local stillEarlier = state[6] ~= limit.ends and state[5] or 0
+                state[5] = movedOwn + stillEarlier
+                state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
+                state[1], state[3] = limit.start, limit.ends
+                return state
               end
             else
-              F[27] = function(units, id) -- memberOf
-                return string.format('%d:', units) .. id
+              F[27] = function(instant) -- scoreOf
+                if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
+                return cachedScore
               end
             end
           elseif n <= 29 then
             if n <= 28 then
-              F[28] = function(member) -- unitsOf
-                return tonumber(string.match(member, '^(%d+):'))
+              F[28] = function(units, id) -- memberOf
+                return string.format('%d:', units) .. id
               end
             else
-              F[29] = function(limit, id, score) -- unitsBesideLocator
-                for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
-                  local units, memberId = string.match(member, '^(%d+):(.*)$')
-                  if memberId == id and member ~= '0:' .. id then return tonumber(units) end
-                end
-                return nil
+              F[29] = function(member) -- unitsOf
+                return tonumber(string.match(member, '^(%d+):'))
               end
             end
           elseif n <= 30 then
-            F[30] = function(limit, state) -- refreshEnds
+            F[30] = function(limit, id, score) -- unitsBesideLocator
+              for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
+                local units, memberId = string.match(member, '^(%d+):(.*)$')
+                if memberId == id and member ~= '0:' .. id then return tonumber(units) end
+              end
+              return nil
+            end
+          elseif n <= 31 then
+            F[31] = function(limit, state) -- refreshEnds
               local skip = limit.skip
               local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
               if not firstScore then
@@ -1842,23 +1774,23 @@ if nextKey or list and list[commandAt] then
               state[3] = math.min(tonumber(lastScore), latest)
             end
           else
-            F[31] = function(limit, state, units, id) -- putPermit
+            F[32] = function(limit, state, units, id) -- putPermit
               local ends = now + limit.ttlUs
-              local score = F[26](ends) -- scoreOf
+              local score = F[27](ends) -- scoreOf
               if units == 1 then
                 call('ZADD', limit.entries, score, '1:' .. id)
               else
-                call('ZADD', limit.entries, score, F[27](units, id), score, '0:' .. id) -- memberOf
+                call('ZADD', limit.entries, score, F[28](units, id), score, '0:' .. id) -- memberOf
               end
               if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
               return ends
             end
           end
-        elseif n <= 39 then
-          if n <= 35 then
-            if n <= 33 then
-              if n <= 32 then
-                F[32] = function() -- Concurrency.define
+        elseif n <= 40 then
+          if n <= 36 then
+            if n <= 34 then
+              if n <= 33 then
+                F[33] = function() -- Concurrency.define
                   return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
                     return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
                   end, parseRule = function(rule)
@@ -1867,25 +1799,25 @@ if nextKey or list and list[commandAt] then
                     if state[1] == 0 then return end
                     if state[3] > now + state[4] then
                       if not limit.isReadOnly then
-                        local latest = F[26](now + state[4]) -- scoreOf
+                        local latest = F[27](now + state[4]) -- scoreOf
                         for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
                           call('ZADD', limit.entries, latest, member)
                         end
                       end
-                      F[30](limit, state) -- refreshEnds
+                      F[31](limit, state) -- refreshEnds
                     end
                     if now >= state[2] then
                       do
-                        local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[26](now)) -- scoreOf
+                        local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
                         for _2, member in ipairs(ended) do
-                          state[1] = state[1] - F[28](member) -- unitsOf
+                          state[1] = state[1] - F[29](member) -- unitsOf
                         end
                         if limit.isReadOnly then
                           limit.skip = #ended
                         else
-                          call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[26](now)) -- scoreOf
+                          call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
                         end
-                        F[30](limit, state) -- refreshEnds
+                        F[31](limit, state) -- refreshEnds
                       end
                     end
                   end, wait = function(limit, state, cost)
@@ -1898,7 +1830,7 @@ if nextKey or list and list[commandAt] then
                       local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
                       for index = 1, #chunk, 2 do
                         local member, score = chunk[index], chunk[index + 1]
-                        missing = missing - F[28](member) -- unitsOf
+                        missing = missing - F[29](member) -- unitsOf
                         if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
                       end
                       from = from + 32
@@ -1906,7 +1838,7 @@ if nextKey or list and list[commandAt] then
                     return 2 ^ 1024
                   end, take = function(limit, state, units, id)
                     if not id then return end
-                    local ends = F[31](limit, state, units, id) -- putPermit
+                    local ends = F[32](limit, state, units, id) -- putPermit
                     limit.mayLackExpiry = true
                     if state[1] == 0 or ends < state[2] then state[2] = ends end
                     if ends > state[3] then state[3] = ends end
@@ -1920,38 +1852,38 @@ if nextKey or list and list[commandAt] then
                   end }
                 end
               else
-                F[33] = function(limit, state, id) -- Concurrency.find
+                F[34] = function(limit, state, id) -- Concurrency.find
                   if state[1] == 0 then return nil end
                   local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
                   local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
                   if ends <= now then return nil end
                   if singleScore then return 1, ends end
-                  local units = F[29](limit, id, F[26](ends)) -- unitsBesideLocator, scoreOf
+                  local units = F[30](limit, id, F[27](ends)) -- unitsBesideLocator, scoreOf
                   return units, units and ends
                 end
               end
-            elseif n <= 34 then
-              F[34] = function(limit, state, id) -- Concurrency.release
+            elseif n <= 35 then
+              F[35] = function(limit, state, id) -- Concurrency.release
                 local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
-                local units = wasSingle and 1 or F[33](limit, state, id) -- Concurrency.find
+                local units = wasSingle and 1 or F[34](limit, state, id) -- Concurrency.find
                 if not units then return nil end
-                if units > 1 then call('ZREM', limit.entries, F[27](units, id), '0:' .. id) end -- memberOf
+                if units > 1 then call('ZREM', limit.entries, F[28](units, id), '0:' .. id) end -- memberOf
                 state[1] = state[1] - units
-                F[30](limit, state) -- refreshEnds
+                F[31](limit, state) -- refreshEnds
                 return units, now
               end
             else
-              F[35] = function(limit, state, id) -- Concurrency.extend
-                local units = F[33](limit, state, id) -- Concurrency.find
+              F[36] = function(limit, state, id) -- Concurrency.extend
+                local units = F[34](limit, state, id) -- Concurrency.find
                 if not units then return nil end
-                local ends = F[31](limit, state, units, id) -- putPermit
-                F[30](limit, state) -- refreshEnds
+                local ends = F[32](limit, state, units, id) -- putPermit
+                F[31](limit, state) -- refreshEnds
                 return units, ends
               end
             end
-          elseif n <= 37 then
-            if n <= 36 then
-              F[36] = function() -- FixedWindow.define
+          elseif n <= 38 then
+            if n <= 37 then
+              F[37] = function() -- FixedWindow.define
                 return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
                   return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
                 end, parseRule = function(rule, numbersIn)
@@ -1963,74 +1895,81 @@ if nextKey or list and list[commandAt] then
                   if cost > limit.capacity then return 2 ^ 1024 end
                   if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
                   return state[1] + limit.windowUs - now
-                end, take = F[49], charge = F[50], give = F[51], consumed = F[48], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                end, take = F[56], charge = F[57], give = F[59], consumed = F[55], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
                   return state[2] > 0 and state[1] + limit.windowUs or 0
                 end }
               end
             else
-              F[37] = function(limit, visit) -- visitOldest
-                local from = limit.skip
-                repeat
-                  local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
-                  for index = 1, #chunk do
-                    local instant, units = unpackNumbers('<dd', chunk[index])
-                    if visit(instant, units) then return end
-                  end
-                  from = from + 32
-                until #chunk < 32
+              F[38] = function(limit, state, span) -- FixedWindow.chargeSpan
+                local opensWindow = limit.gridUs == 1 and state[2] == 0 and span.ends > now
+                if opensWindow then state[1] = math.min(span.ends - limit.windowUs, now) end
+                if not (span.ends - state[1] > state[1] + limit.windowUs - span.ends) then return 0 end
+                return F[58](state, span.units, 4000000000000000) -- WindowCount.takeUpTo
               end
             end
-          elseif n <= 38 then
-            F[38] = function(limit, index) -- instantAt
+          elseif n <= 39 then
+            F[39] = function(limit, visit) -- visitOldest
+              local from = limit.skip
+              repeat
+                local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
+                for index = 1, #chunk do
+                  local instant, units = unpackNumbers('<dd', chunk[index])
+                  if visit(instant, units) then return end
+                end
+                from = from + 32
+              until #chunk < 32
+            end
+          else
+            F[40] = function(limit, index) -- instantAt
               local entry = call('LINDEX', limit.entries, index)
               return entry and unpackNumbers('<dd', entry) or 0
             end
-          else
-            F[39] = function(limit, instant) -- searchEntry
-              local low, high = -call('LLEN', limit.entries), -1
-              while low < high do
-                local middle = math.ceil((low + high) / 2)
-                if F[38](limit, middle) <= instant then -- instantAt
-                  low = middle
-                else
-                  high = middle - 1
-                end
-              end
-              return high
-            end
           end
-        elseif n <= 43 then
-          if n <= 41 then
-            if n <= 40 then
-              F[40] = function(limit, state) -- clearLog
+        elseif n <= 44 then
+          if n <= 42 then
+            if n <= 41 then
+              F[41] = function(limit, instant) -- searchEntry
+                local low, high = -call('LLEN', limit.entries), -1
+                while low < high do
+                  local middle = math.ceil((low + high) / 2)
+                  if F[40](limit, middle) <= instant then -- instantAt
+                    low = middle
+                  else
+                    high = middle - 1
+                  end
+                end
+                return high
+              end
+            else
+              F[42] = function(limit, state) -- clearLog
                 state[1], state[2], state[3] = 0, 0, 0
                 if limit.isReadOnly then
                   limit.skip = 2 ^ 31
                 else
-                  F[52](limit.entries) -- Entries.delete
-                end
-              end
-            else
-              F[41] = function(limit, state, units, earliest, movesNewest) -- addEntry
-                local instant = math.max(earliest, state[2])
-                local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
-                local newest = isShared and call('LINDEX', limit.entries, -1)
-                if state[1] == 0 then state[3] = instant end
-                state[1], state[2] = state[1] + units, instant
-                if limit.isReadOnly then return end
-                if newest then
-                  local _2, newestUnits = unpackNumbers('<dd', newest)
-                  call('LSET', limit.entries, -1, pack('<dd', instant, newestUnits + units))
-                else
-                  call('RPUSH', limit.entries, pack('<dd', instant, units))
-                  limit.mayLackExpiry = true
+                  F[60](limit.entries) -- Entries.delete
                 end
               end
             end
-          elseif n <= 42 then
-            F[42] = function(limit, state) -- dropExpired
+          elseif n <= 43 then
+            F[43] = function(limit, state, units, earliest, movesNewest) -- addEntry
+              local instant = math.max(earliest, state[2])
+              local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
+              local newest = isShared and call('LINDEX', limit.entries, -1)
+              if state[1] == 0 then state[3] = instant end
+              state[1], state[2] = state[1] + units, instant
+              if limit.isReadOnly then return end
+              if newest then
+                local _2, newestUnits = unpackNumbers('<dd', newest)
+                call('LSET', limit.entries, -1, pack('<dd', instant, newestUnits + units))
+              else
+                call('RPUSH', limit.entries, pack('<dd', instant, units))
+                limit.mayLackExpiry = true
+              end
+            end
+          else
+            F[44] = function(limit, state) -- dropExpired
               local dropped, unitsLeft, oldestAt = 0, state[1], nil
-              F[37](limit, function(instant, units) -- visitOldest
+              F[39](limit, function(instant, units) -- visitOldest
                 if not (now - instant >= limit.windowUs) then
                   oldestAt = instant
                   return true
@@ -2038,7 +1977,7 @@ if nextKey or list and list[commandAt] then
                 dropped, unitsLeft = dropped + 1, unitsLeft - units
               end)
               if not oldestAt then
-                F[40](limit, state) -- clearLog
+                F[42](limit, state) -- clearLog
                 return
               end
               if limit.isReadOnly then
@@ -2048,8 +1987,22 @@ if nextKey or list and list[commandAt] then
               end
               state[1], state[3] = unitsLeft, oldestAt
             end
+          end
+        elseif n <= 46 then
+          if n <= 45 then
+            F[45] = function(limit, state, units) -- charge
+              local charged = math.min(units, 4000000000000000 - state[1])
+              if charged <= 0 then return end
+              local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
+              if isFull and limit.isSoft then
+                local stepUs = limit.windowUs / 100
+                F[43](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
+              else
+                F[43](limit, state, charged, now, isFull) -- addEntry
+              end
+            end
           else
-            F[43] = function() -- SlidingLog.define
+            F[46] = function() -- SlidingLog.define
               return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
                 return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
               end, parseRule = function(rule, numbersIn)
@@ -2058,14 +2011,14 @@ if nextKey or list and list[commandAt] then
                 local units = state[1]
                 if units == 0 then return end
                 if state[2] - now > limit.windowUs then
-                  F[40](limit, state) -- clearLog
-                  F[41](limit, state, units, now) -- addEntry
+                  F[42](limit, state) -- clearLog
+                  F[43](limit, state, units, now) -- addEntry
                 elseif not (now - state[3] >= limit.windowUs) then
                   return
                 elseif now - state[2] >= limit.windowUs then
-                  F[40](limit, state) -- clearLog
+                  F[42](limit, state) -- clearLog
                 else
-                  F[42](limit, state) -- dropExpired
+                  F[44](limit, state) -- dropExpired
                 end
               end, wait = function(limit, state, cost)
                 if cost > limit.capacity then return 2 ^ 1024 end
@@ -2073,7 +2026,7 @@ if nextKey or list and list[commandAt] then
                 if cost == 0 or missing <= 0 then return 0 end
                 local lastNeededAt = state[3]
                 if missing > 1 then
-                  F[37](limit, function(instant, units) -- visitOldest
+                  F[39](limit, function(instant, units) -- visitOldest
                     lastNeededAt, missing = instant, missing - units
                     return missing <= 0
                   end)
@@ -2081,18 +2034,8 @@ if nextKey or list and list[commandAt] then
                 end
                 return lastNeededAt + limit.windowUs - now
               end, take = function(limit, state, units)
-                F[41](limit, state, units, now) -- addEntry
-              end, charge = function(limit, state, units)
-                local charged = math.min(units, 4000000000000000 - state[1])
-                if charged <= 0 then return end
-                local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
-                if isFull and limit.isSoft then
-                  local stepUs = limit.windowUs / 100
-                  F[41](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
-                else
-                  F[41](limit, state, charged, now, isFull) -- addEntry
-                end
-              end, give = function(limit, state, units, takenAt)
+                F[43](limit, state, units, now) -- addEntry
+              end, charge = F[45], give = function(limit, state, units, takenAt) -- charge
                 if takenAt == 2 ^ 1024 then
                   do
                     local left = units
@@ -2117,7 +2060,7 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   do
-                    local index = takenAt < state[2] and F[39](limit, takenAt) or -1 -- searchEntry
+                    local index = takenAt < state[2] and F[41](limit, takenAt) or -1 -- searchEntry
                     while units > 0 and state[1] > 0 do
                       local entry = call('LINDEX', limit.entries, index)
                       if not entry then break end
@@ -2142,8 +2085,8 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                state[3] = F[38](limit, 0) -- instantAt
-                state[2] = F[38](limit, -1) -- instantAt
+                state[3] = F[40](limit, 0) -- instantAt
+                state[2] = F[40](limit, -1) -- instantAt
               end, consumed = function(_limit, state)
                 return state[1]
               end, unusedFrom = function(limit, state)
@@ -2151,279 +2094,334 @@ if nextKey or list and list[commandAt] then
               end }
             end
           end
-        elseif n <= 45 then
-          if n <= 44 then
-            F[44] = function(limit, state) -- consumed
-              local leftUs = state[1] + limit.windowUs - now
-              return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
+        elseif n <= 47 then
+          F[47] = function(limit, state, span) -- SlidingLog.chargeSpan
+            if span.ends <= now then return 0 end
+            local before = state[1]
+            if before > limit.capacity then
+              F[45](limit, state, span.units) -- charge
+            else
+              F[43](limit, state, span.units, math.min(span.ends - limit.windowUs, now)) -- addEntry
             end
-          else
-            F[45] = function() -- SlidingWindow.define
-              return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
-                return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
-              end, parseRule = function(rule, numbersIn)
-                return numbersIn(rule, '^sw,(%d+)$')
-              end, advance = function(limit, state)
-                local passedUs = now - state[1]
-                if passedUs >= limit.windowUs then
-                  state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
-                  state[2] = 0
-                  state[1] = now - now % limit.windowUs
-                elseif passedUs < 0 then
-                  local isEmpty = state[2] == 0 and state[3] == 0
-                  if isEmpty or -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
-                end
-              end, wait = function(limit, state, cost)
-                if cost > limit.capacity then return 2 ^ 1024 end
-                if cost == 0 then return 0 end
-                local windowEnd, previous = state[1] + limit.windowUs, state[3]
-                local spare = limit.capacity - cost - state[2]
-                if spare < 0 then
-                  windowEnd, previous, spare = windowEnd + limit.windowUs, state[2], limit.capacity - cost
-                elseif previous <= spare or previous * (windowEnd - now) / limit.windowUs <= spare then return 0 end
-                local leftUs = math.floor(spare / previous * limit.windowUs)
-                while previous * leftUs / limit.windowUs > spare do
-                  leftUs = leftUs - 1
-                end
-                while previous * (leftUs + 1) / limit.windowUs <= spare do
-                  leftUs = leftUs + 1
-                end
-                return windowEnd - leftUs - now
-              end, take = F[49], charge = function(limit, state, units) -- WindowCount.take
-                local room = 4000000000000000 - F[44](limit, state) -- consumed
-                state[2] = state[2] + math.max(math.min(units, room), 0)
-              end, give = function(limit, state, units, takenAt)
-                local toPrevious = 0
-                if takenAt >= state[1] then
-                  local toCurrent = math.min(units, state[2])
-                  state[2] = state[2] - toCurrent
-                  if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
-                elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
-                state[3] = math.max(state[3] - toPrevious, 0)
-              end, consumed = F[44], unusedFrom = function(limit, state) -- consumed
-                if state[2] > 0 then return state[1] + 2 * limit.windowUs end
-                return state[3] > 0 and state[1] + limit.windowUs or 0
-              end }
-            end
+            return state[1] - before
           end
-        elseif n <= 46 then
-          F[46] = function(limit) -- maxUnits
-            local exact = math.floor(2 ^ 52 / limit.rate)
-            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
-            return math.max(limit.capacity, math.min(exact, inTime))
+        elseif n <= 48 then
+          F[48] = function(limit, state) -- consumed
+            local leftUs = state[1] + limit.windowUs - now
+            return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
           end
         else
-          F[47] = function(limit, state, cost) -- TokenBucket.waitForSlot
-            local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
-            local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
-            return math.max(delayUs - leadUs, 0)
+          F[49] = function() -- SlidingWindow.define
+            return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
+              return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
+            end, parseRule = function(rule, numbersIn)
+              return numbersIn(rule, '^sw,(%d+)$')
+            end, advance = function(limit, state)
+              local passedUs = now - state[1]
+              if passedUs >= limit.windowUs then
+                state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
+                state[2] = 0
+                state[1] = now - now % limit.windowUs
+              elseif passedUs < 0 then
+                local isEmpty = state[2] == 0 and state[3] == 0
+                if isEmpty or -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
+              end
+            end, wait = function(limit, state, cost)
+              if cost > limit.capacity then return 2 ^ 1024 end
+              if cost == 0 then return 0 end
+              local windowEnd, previous = state[1] + limit.windowUs, state[3]
+              local spare = limit.capacity - cost - state[2]
+              if spare < 0 then
+                windowEnd, previous, spare = windowEnd + limit.windowUs, state[2], limit.capacity - cost
+              elseif previous <= spare or previous * (windowEnd - now) / limit.windowUs <= spare then return 0 end
+              local leftUs = math.floor(spare / previous * limit.windowUs)
+              while previous * leftUs / limit.windowUs > spare do
+                leftUs = leftUs - 1
+              end
+              while previous * (leftUs + 1) / limit.windowUs <= spare do
+                leftUs = leftUs + 1
+              end
+              return windowEnd - leftUs - now
+            end, take = F[56], charge = function(limit, state, units) -- WindowCount.take
+              local room = 4000000000000000 - F[48](limit, state) -- consumed
+              state[2] = state[2] + math.max(math.min(units, room), 0)
+            end, give = function(limit, state, units, takenAt)
+              local toPrevious = 0
+              if takenAt >= state[1] then
+                local toCurrent = math.min(units, state[2])
+                state[2] = state[2] - toCurrent
+                if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
+              elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
+              state[3] = math.max(state[3] - toPrevious, 0)
+            end, consumed = F[48], unusedFrom = function(limit, state) -- consumed
+              if state[2] > 0 then return state[1] + 2 * limit.windowUs end
+              return state[3] > 0 and state[1] + limit.windowUs or 0
+            end }
           end
         end
-      elseif n <= 63 then
-        if n <= 55 then
-          if n <= 51 then
-            if n <= 49 then
-              if n <= 48 then
-                F[48] = function(_limit, state) -- WindowCount.consumed
-                  return state[2]
+      elseif n <= 66 then
+        if n <= 57 then
+          if n <= 53 then
+            if n <= 51 then
+              if n <= 50 then
+                F[50] = function(limit, state, span, takesDebt) -- SlidingWindow.chargeSpan
+                  local ends = state[1] + limit.windowUs
+                  if not (span.ends - ends > ends + limit.windowUs - span.ends) then
+                    if span.ends - state[1] > ends - span.ends then state[3] = math.min(state[3] + span.units, 4000000000000000) end
+                    return 0
+                  end
+                  local maxCount = 4000000000000000
+                  if not takesDebt then
+                    local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
+                    maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
+                  end
+                  return F[58](state, span.units, maxCount) -- WindowCount.takeUpTo
                 end
               else
-                F[49] = function(_limit, state, units) -- WindowCount.take
-                  state[2] = state[2] + units
+                F[51] = function(limit) -- maxUnits
+                  local exact = math.floor(2 ^ 52 / limit.rate)
+                  local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
+                  return math.max(limit.capacity, math.min(exact, inTime))
                 end
               end
-            elseif n <= 50 then
-              F[50] = function(_limit, state, units) -- WindowCount.charge
-                local capped = math.min(state[2] + units, 4000000000000000)
-                state[2] = math.max(state[2], capped)
+            elseif n <= 52 then
+              F[52] = function(limit, state, units) -- charge
+                local used = F[19](limit, state) -- consumedOfBucket
+                local charged = math.min(units, math.min(2 * limit.capacity, F[51](limit)) - used) -- maxUnits
+                if charged > 0 then
+                  F[18](limit, state, charged) -- takeFromBucket
+                  local ceiling = math.max(used + charged, limit.capacity)
+                  state[2] = ceiling * limit.rate + state[2] % limit.rate
+                end
               end
             else
-              F[51] = function(_limit, state, units, takenAt) -- WindowCount.give
+              F[53] = function(limit, state, cost) -- TokenBucket.waitForSlot
+                local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
+                local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
+                return math.max(delayUs - leadUs, 0)
+              end
+            end
+          elseif n <= 55 then
+            if n <= 54 then
+              F[54] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+                local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
+                local before = F[19](limit, state) -- consumedOfBucket
+                local units = math.ceil(level)
+                F[52](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
+                local taken = F[19](limit, state) - before -- consumedOfBucket
+                state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
+                return taken
+              end
+            else
+              F[55] = function(_limit, state) -- WindowCount.consumed
+                return state[2]
+              end
+            end
+          elseif n <= 56 then
+            F[56] = function(_limit, state, units) -- WindowCount.take
+              state[2] = state[2] + units
+            end
+          else
+            F[57] = function(_limit, state, units) -- WindowCount.charge
+              local capped = math.min(state[2] + units, 4000000000000000)
+              state[2] = math.max(state[2], capped)
+            end
+          end
+        elseif n <= 61 then
+          if n <= 59 then
+            if n <= 58 then
+              F[58] = function(state, units, maxCount) -- WindowCount.takeUpTo
+                local added = math.max(math.min(units, maxCount - state[2]), 0)
+                state[2] = state[2] + added
+                return added
+              end
+            else
+              F[59] = function(_limit, state, units, takenAt) -- WindowCount.give
                 if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
               end
             end
-          elseif n <= 53 then
-            if n <= 52 then
-              F[52] = function(name) -- Entries.delete
-                if call('EXISTS', name) == 1 then call('DEL', name) end
-              end
-            else
-              F[53] = function(parts, permitId, hasOnlyPermits) -- Extend.run
-                local holdsPermit = {}
-                for _2, part in ipairs(parts) do
-                  holdsPermit[part] = F[69](part.position, permitId) -- Permits.extend
-                end
-                local outcome = 0
-                for _2, part in ipairs(parts) do
-                  if part.recordPosition then
-                    local found
-                    repeat
-                      local position = part.recordPosition
-                      local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      repeat
-                        local value = values[position]
-                        if not value then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                        if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        local missingBytes = partsAt + partsBytes - (#value + 1)
-                        if missingBytes % 8 ~= 0 then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        if missingBytes ~= 0 then partsAt = #value + 1 end
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                      until true
-                      if not record or record_status == 'U' then
-                        found = 0
-                        break
-                      end
-                      local parts2 = { nil }
-                      local offset = record_partsAt
-                      while offset <= #record_value do
-                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                        local answerAt = afterFlags - 8
-                        local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                        parts2[#parts2 + 1], offset = part2, part2.nextAt
-                      end
-                      local hasTakenPart, isPermitLost = false, false
-                      for index, recordedPart in ipairs(parts2) do
-                        if recordedPart.flags % 2 >= 1 then
-                          hasTakenPart = true
-                          local part2
-                          repeat
-                            local keyName = recordedPart.keyName
-                            local likely = parts[index]
-                            if likely and KEYS[likely.position] == keyName then
-                              part2 = likely
-                              break
-                            end
-                            parts.byKeyName = parts.byKeyName or F[74](parts) -- indexByKeyName
-                            part2 = parts.byKeyName[keyName]
-                          until true
-                          if part2 and record_status == 'A' then
-                            do
-                              local position2 = part2.position
-                              local periodStart
-                              repeat
-                                if not (recordedPart.flags % 16 >= 8) then
-                                  periodStart = nil
-                                  break
-                                end
-                                local position3 = part2.position
-                                local key = changed[position3] or F[3](position3, false) -- KeyReader.read
-                                changed[position3] = key
-                                if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
-                                  periodStart = nil
-                                  break
-                                end
-                                local periodStart2 = unpackNumbers('<d', recordedPart.value, recordedPart.nextAt - 8)
-                                do
-                                  local addedUnits = -recordedPart.cost
-                                  local ledger = key.ledger or F[16](key) -- Ledger.open
-                                  local entries, isHeld
-                                  repeat
-                                    local entries2 = ledger.entries
-                                    local ownEnd = record_ends + -record_ends % record_ttlUs
-                                    local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                    for offset2 = 1, #entries2, 40 do
-                                      local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                      local isHold = name == '        '
-                                      if isHold and ends == ownEnd and periodStart3 == periodStart2 then
-                                        ownUnits = ownUnits + units
-                                      elseif not isHold or ends > now then
-                                        kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                        otherHolds = otherHolds + (isHold and 1 or 0)
-                                      end
-                                    end
-                                    if ownUnits <= 0 or otherHolds >= 128 then
-                                      entries, isHeld = kept, false
-                                      break
-                                    end
-                                    entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
-                                  until true
-                                  ledger.entries = entries
-                                  if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                                end
-                                periodStart = periodStart2
-                              until true
-                              if periodStart then
-                                local hold_ends = now + record_ttlUs
-                                do
-                                  local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                                  changed[position2] = key
-                                  local addedUnits = recordedPart.cost
-                                  local ledger = key.ledger or F[16](key) -- Ledger.open
-                                  local entries, isHeld
-                                  repeat
-                                    local entries2 = ledger.entries
-                                    local ownEnd = hold_ends + -hold_ends % record_ttlUs
-                                    local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                    for offset2 = 1, #entries2, 40 do
-                                      local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                      local isHold = name == '        '
-                                      if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                        ownUnits = ownUnits + units
-                                      elseif not isHold or ends > now then
-                                        kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                        otherHolds = otherHolds + (isHold and 1 or 0)
-                                      end
-                                    end
-                                    if ownUnits <= 0 or otherHolds >= 128 then
-                                      entries, isHeld = kept, false
-                                      break
-                                    end
-                                    entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                                  until true
-                                  ledger.entries = entries
-                                  if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
-                                end
-                              end
-                              if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
-                            end
-                            isPermitLost = isPermitLost or recordedPart.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
-                          end
-                        end
-                      end
-                      if not hasTakenPart then
-                        found = 0
-                        break
-                      elseif record_status == 'S' then
-                        found = 2
-                        break
-                      end
-                      F[73](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
-                      found = isPermitLost and 2 or 1
-                    until true
-                    if outcome == 0 or found == 2 then outcome = found end
-                  end
-                end
-                local hasAny, lacksAny = false, false
-                for _2, part in ipairs(parts) do
-                  hasAny = hasAny or holdsPermit[part]
-                  lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
-                end
-                local holdsAllPermits = hasAny and not lacksAny
-                local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
-                do
-                  local item = isDone and 1 or 0
-                  length = length + 1
-                  items[length] = item
-                end
-                F[20](parts) -- Answers.pushStates
-              end
+          elseif n <= 60 then
+            F[60] = function(name) -- Entries.delete
+              if call('EXISTS', name) == 1 then call('DEL', name) end
             end
-          elseif n <= 54 then
-            F[54] = function(key) -- Holds.list
+          else
+            F[61] = function(parts, permitId, hasOnlyPermits) -- Extend.run
+              local holdsPermit = {}
+              for _2, part in ipairs(parts) do
+                holdsPermit[part] = F[77](part.position, permitId) -- Permits.extend
+              end
+              local outcome = 0
+              for _2, part in ipairs(parts) do
+                if part.recordPosition then
+                  local found
+                  repeat
+                    local position = part.recordPosition
+                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                    repeat
+                      local value = values[position]
+                      if not value then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local missingBytes = partsAt + partsBytes - (#value + 1)
+                      if missingBytes % 8 ~= 0 then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if missingBytes ~= 0 then partsAt = #value + 1 end
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                    until true
+                    if not record or record_status == 'U' then
+                      found = 0
+                      break
+                    end
+                    local parts2 = { nil }
+                    local offset = record_partsAt
+                    while offset <= #record_value do
+                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                      local answerAt = afterFlags - 8
+                      local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                      parts2[#parts2 + 1], offset = part2, part2.nextAt
+                    end
+                    local hasTakenPart, isPermitLost = false, false
+                    for index, recordedPart in ipairs(parts2) do
+                      if recordedPart.flags % 2 >= 1 then
+                        hasTakenPart = true
+                        local part2
+                        repeat
+                          local keyName = recordedPart.keyName
+                          local likely = parts[index]
+                          if likely and KEYS[likely.position] == keyName then
+                            part2 = likely
+                            break
+                          end
+                          parts.byKeyName = parts.byKeyName or F[82](parts) -- indexByKeyName
+                          part2 = parts.byKeyName[keyName]
+                        until true
+                        if part2 and record_status == 'A' then
+                          do
+                            local position2 = part2.position
+                            local periodStart
+                            repeat
+                              if not (recordedPart.flags % 16 >= 8) then
+                                periodStart = nil
+                                break
+                              end
+                              local position3 = part2.position
+                              local key = changed[position3] or F[3](position3, false) -- KeyReader.read
+                              changed[position3] = key
+                              if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+                                periodStart = nil
+                                break
+                              end
+                              local periodStart2 = unpackNumbers('<d', recordedPart.value, recordedPart.nextAt - 8)
+                              do
+                                local addedUnits = -recordedPart.cost
+                                local ledger = key.ledger or F[16](key) -- Ledger.open
+                                local entries, isHeld
+                                repeat
+                                  local entries2 = ledger.entries
+                                  local ownEnd = record_ends + -record_ends % record_ttlUs
+                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                  for offset2 = 1, #entries2, 40 do
+                                    local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                    local isHold = name == '        '
+                                    if isHold and ends == ownEnd and periodStart3 == periodStart2 then
+                                      ownUnits = ownUnits + units
+                                    elseif not isHold or ends > now then
+                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                      otherHolds = otherHolds + (isHold and 1 or 0)
+                                    end
+                                  end
+                                  if ownUnits <= 0 or otherHolds >= 128 then
+                                    entries, isHeld = kept, false
+                                    break
+                                  end
+                                  entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
+                                until true
+                                ledger.entries = entries
+                                if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                              end
+                              periodStart = periodStart2
+                            until true
+                            if periodStart then
+                              local hold_ends = now + record_ttlUs
+                              do
+                                local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                                changed[position2] = key
+                                local addedUnits = recordedPart.cost
+                                local ledger = key.ledger or F[16](key) -- Ledger.open
+                                local entries, isHeld
+                                repeat
+                                  local entries2 = ledger.entries
+                                  local ownEnd = hold_ends + -hold_ends % record_ttlUs
+                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                  for offset2 = 1, #entries2, 40 do
+                                    local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                    local isHold = name == '        '
+                                    if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                      ownUnits = ownUnits + units
+                                    elseif not isHold or ends > now then
+                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                      otherHolds = otherHolds + (isHold and 1 or 0)
+                                    end
+                                  end
+                                  if ownUnits <= 0 or otherHolds >= 128 then
+                                    entries, isHeld = kept, false
+                                    break
+                                  end
+                                  entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                                until true
+                                ledger.entries = entries
+                                if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                              end
+                            end
+                            if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                          end
+                          isPermitLost = isPermitLost or recordedPart.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
+                        end
+                      end
+                    end
+                    if not hasTakenPart then
+                      found = 0
+                      break
+                    elseif record_status == 'S' then
+                      found = 2
+                      break
+                    end
+                    F[81](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    found = isPermitLost and 2 or 1
+                  until true
+                  if outcome == 0 or found == 2 then outcome = found end
+                end
+              end
+              local hasAny, lacksAny = false, false
+              for _2, part in ipairs(parts) do
+                hasAny = hasAny or holdsPermit[part]
+                lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
+              end
+              local holdsAllPermits = hasAny and not lacksAny
+              local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
+              do
+                local item = isDone and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              F[20](parts) -- Answers.pushStates
+            end
+          end
+        elseif n <= 63 then
+          if n <= 62 then
+            F[62] = function(key) -- Holds.list
               local entries, holds = key.ledger and key.ledger.entries or '', {}
               for offset = 1, #entries, 40 do
                 local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
@@ -2432,1260 +2430,1353 @@ if nextKey or list and list[commandAt] then
               return holds
             end
           else
-            F[55] = function(key, since) -- Holds.heldUnits
+            F[63] = function(key, since) -- Holds.heldUnits
               if not key.ledger then return 0 end
               local total = 0
-              for _2, hold in ipairs(F[54](key)) do -- Holds.list
+              for _2, hold in ipairs(F[62](key)) do -- Holds.list
                 if not since or hold.periodStart >= since then total = total + hold.units end
               end
               return total
             end
           end
-        elseif n <= 59 then
-          if n <= 57 then
-            if n <= 56 then
-              F[56] = function(policy, value, offset) -- readStates
-                local limits = policy.limits
-                local states = { nil }
-                for index = 1, #limits do
-                  local algorithm = limits[index].algorithm
-                  local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
-                  if not state then
-                    states = nil
-                    break
-                  end
-                  states[index] = state
-                  offset = offset + 8 * algorithm.width
+        elseif n <= 64 then
+          F[64] = function(policy, value, offset) -- readStates
+            local limits = policy.limits
+            local states = { nil }
+            for index = 1, #limits do
+              local algorithm = limits[index].algorithm
+              local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+              if not state then
+                states = nil
+                break
+              end
+              states[index] = state
+              offset = offset + 8 * algorithm.width
+            end
+            return states, offset
+          end
+        elseif n <= 65 then
+          F[65] = function(key) -- readUnusualValue
+            local policy, value = key.policy, key.value
+            local rulesAt
+            repeat
+              local offset = 1
+              if string.sub(key.value, 1, #'!') == '!' then
+                offset = F[118](key) -- readBlockAndInactive
+                if not offset then
+                  rulesAt = nil
+                  break
                 end
-                return states, offset
+              end
+              local choice, rulesAt2 = string.match(key.value, '^([^@|]+)@()', offset)
+              if not choice then
+                rulesAt = offset
+                break
+              end
+              F[117](key).choice = choice -- unshare
+              rulesAt = rulesAt2
+            until true
+            if not rulesAt then return false end
+            local statesAt = rulesAt + #policy.rules + 1
+            local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
+            local states, ledgerAt
+            if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
+              states, ledgerAt = F[64](policy, value, statesAt) -- readStates
+            else
+              states, ledgerAt = F[100](key, rulesAt) -- ChangedLimits.carryOver
+            end
+            if not states then return false end
+            key.states = states
+            if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
+            return true
+          end
+        else
+          F[66] = function(limit, state, units) -- unitsToTake
+            if not (limit.isSoft and limit.isTokenBucket) then return units end
+            local left = limit.capacity - limit.algorithm.consumed(limit, state)
+            return math.min(units, math.max(left, 0))
+          end
+        end
+      elseif n <= 75 then
+        if n <= 70 then
+          if n <= 68 then
+            if n <= 67 then
+              F[67] = function(key, units) -- KeyState.charge
+                for index, limit in ipairs(key.limits) do
+                  local state = key.states[index]
+                  limit.algorithm.advance(limit, state)
+                  limit.algorithm.charge(limit, state, F[66](limit, state, units)) -- unitsToTake
+                end
               end
             else
-              F[57] = function(key) -- readUnusualValue
-                local policy, value = key.policy, key.value
-                local rulesAt
-                repeat
-                  local offset = 1
-                  if string.sub(key.value, 1, #'!') == '!' then
-                    offset = F[108](key) -- readBlockAndInactive
-                    if not offset then
-                      rulesAt = nil
-                      break
-                    end
-                  end
-                  local choice, rulesAt2 = string.match(key.value, '^([^@|]+)@()', offset)
-                  if not choice then
-                    rulesAt = offset
-                    break
-                  end
-                  F[107](key).choice = choice -- unshare
-                  rulesAt = rulesAt2
-                until true
-                if not rulesAt then return false end
-                local statesAt = rulesAt + #policy.rules + 1
-                local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
-                local states, ledgerAt
-                if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-                  states, ledgerAt = F[56](policy, value, statesAt) -- readStates
-                else
-                  states, ledgerAt = F[90](key, rulesAt) -- ChangedLimits.carryOver
-                end
-                if not states then return false end
-                key.states = states
-                if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
-                return true
+              F[68] = function(count) -- Numbers.formatOf
+                return '<' .. string.rep('d', count)
               end
             end
-          elseif n <= 58 then
-            F[58] = function(limit, state, units) -- unitsToTake
-              if not (limit.isSoft and limit.isTokenBucket) then return units end
-              local left = limit.capacity - limit.algorithm.consumed(limit, state)
-              return math.min(units, math.max(left, 0))
-            end
-          else
-            F[59] = function(key, units) -- KeyState.charge
-              for index, limit in ipairs(key.limits) do
-                local state = key.states[index]
-                limit.algorithm.advance(limit, state)
-                limit.algorithm.charge(limit, state, F[58](limit, state, units)) -- unitsToTake
-              end
-            end
-          end
-        elseif n <= 61 then
-          if n <= 60 then
-            F[60] = function(count) -- Numbers.formatOf
-              return '<' .. string.rep('d', count)
-            end
-          else
-            F[61] = function(count) -- Numbers.zeros
+          elseif n <= 69 then
+            F[69] = function(count) -- Numbers.zeros
               local numbers = { nil, nil, nil, nil }
               for index = 1, count do
                 numbers[index] = 0
               end
               return numbers
             end
-          end
-        elseif n <= 62 then
-          F[62] = function(key, action, id) -- advanceAndRun
-            local firstUnits, firstEnd = nil, 2 ^ 1024
-            for index = 1, #key.limits do
-              local limit, state = key.limits[index], key.states[index]
-              limit.algorithm.advance(limit, state)
-              if limit.kind == 'concurrency' then
-                local units, ends = action(limit, state, id)
-                if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
-              end
-            end
-            return firstUnits, firstEnd
-          end
-        else
-          F[63] = function(key, action, id) -- runOnInactive
-            local isHeld = false
-            local inactive = F[109](key) -- Metadata.loadInactive
-            for _2, count in ipairs(inactive) do
-              if count.limit.kind == 'concurrency' then
-                local hasSucceeded, units = pcall(action, count.limit, count.state, id)
-                if hasSucceeded and units then isHeld = true end
-              end
-            end
-            return isHeld
-          end
-        end
-      elseif n <= 71 then
-        if n <= 67 then
-          if n <= 65 then
-            if n <= 64 then
-              F[64] = function(key, id) -- isHeldAnywhere
-                local isHeld = key.policy.hasPermits and F[62](key, F[33], id) ~= nil -- advanceAndRun, Concurrency.find
-                if key.metadata.inactiveUntil > now and F[63](key, F[33], id) then return true end -- runOnInactive, Concurrency.find
-                return isHeld
-              end
-            else
-              F[65] = function(limit, state, id) -- releaseFromInactive
+          else
+            F[70] = function(key, action, id) -- advanceAndRun
+              local firstUnits, firstEnd = nil, 2 ^ 1024
+              for index = 1, #key.limits do
+                local limit, state = key.limits[index], key.states[index]
                 limit.algorithm.advance(limit, state)
-                return F[34](limit, state, id) -- Concurrency.release
+                if limit.kind == 'concurrency' then
+                  local units, ends = action(limit, state, id)
+                  if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
+                end
               end
+              return firstUnits, firstEnd
             end
-          elseif n <= 66 then
-            F[66] = function(key, id) -- releaseEverywhere
-              local wasHeld = key.policy.hasPermits and F[62](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.release
-              if key.metadata.inactiveUntil > now and F[63](key, F[65], id) then return true end -- runOnInactive, releaseFromInactive
-              return wasHeld
+          end
+        elseif n <= 72 then
+          if n <= 71 then
+            F[71] = function(key, action, id) -- runOnInactive
+              local isHeld = false
+              local inactive = F[119](key) -- Metadata.loadInactive
+              for _2, count in ipairs(inactive) do
+                if count.limit.kind == 'concurrency' then
+                  local hasSucceeded, units = pcall(action, count.limit, count.state, id)
+                  if hasSucceeded and units then isHeld = true end
+                end
+              end
+              return isHeld
             end
           else
-            F[67] = function(key) -- advancesWithoutWrites
-              if not (key.metadata == key.policy.metadata) then return false end
-              local limits = key.policy.limits
-              for index = 1, #limits do
-                local kind, state = limits[index].kind, key.states[index]
-                if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
-              end
-              return true
+            F[72] = function(key, id) -- isHeldAnywhere
+              local isHeld = key.policy.hasPermits and F[70](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+              if key.metadata.inactiveUntil > now and F[71](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+              return isHeld
             end
           end
-        elseif n <= 69 then
-          if n <= 68 then
-            F[68] = function(key, id) -- Permits.find
-              local units, ends = F[62](key, F[33], id) -- advanceAndRun, Concurrency.find
+        elseif n <= 73 then
+          F[73] = function(limit, state, id) -- releaseFromInactive
+            limit.algorithm.advance(limit, state)
+            return F[35](limit, state, id) -- Concurrency.release
+          end
+        elseif n <= 74 then
+          F[74] = function(key, id) -- releaseEverywhere
+            local wasHeld = key.policy.hasPermits and F[70](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+            if key.metadata.inactiveUntil > now and F[71](key, F[73], id) then return true end -- runOnInactive, releaseFromInactive
+            return wasHeld
+          end
+        else
+          F[75] = function(key) -- advancesWithoutWrites
+            if not (key.metadata == key.policy.metadata) then return false end
+            local limits = key.policy.limits
+            for index = 1, #limits do
+              local kind, state = limits[index].kind, key.states[index]
+              if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
+            end
+            return true
+          end
+        end
+      elseif n <= 79 then
+        if n <= 77 then
+          if n <= 76 then
+            F[76] = function(key, id) -- Permits.find
+              local units, ends = F[70](key, F[34], id) -- advanceAndRun, Concurrency.find
               return units and { units = units, ends = ends }
             end
           else
-            F[69] = function(position, id) -- Permits.extend
-              if not F[64](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-              return F[62](F[2](position), F[35], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+            F[77] = function(position, id) -- Permits.extend
+              if not F[72](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+              return F[70](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
             end
           end
-        elseif n <= 70 then
-          F[70] = function(position, ttlUs, request, hash) -- Records.fromArguments
+        elseif n <= 78 then
+          F[78] = function(position, ttlUs, request, hash) -- Records.fromArguments
             if not position then return nil end
             return { position = position, ttlUs = ttlUs, request = request, hash = hash }
           end
         else
-          F[71] = function(record) -- Records.isRefund
+          F[79] = function(record) -- Records.isRefund
             return string.sub(record.request, 1, 1) == '-'
           end
         end
-      elseif n <= 75 then
-        if n <= 73 then
-          if n <= 72 then
-            F[72] = function(position, value, ttlUs) -- storeRecord
-              values[position] = value
-              call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
-            end
-          else
-            F[73] = function(position, status, ends) -- Records.setStatusAndEnd
-              local rest = string.sub(values[position], 10)
-              F[72](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
-            end
-          end
-        elseif n <= 74 then
-          F[74] = function(parts) -- indexByKeyName
-            local byName = {}
-            for _2, part in ipairs(parts) do
-              byName[KEYS[part.position]] = part
-            end
-            return byName
+      elseif n <= 81 then
+        if n <= 80 then
+          F[80] = function(position, value, ttlUs) -- storeRecord
+            values[position] = value
+            call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
           end
         else
-          F[75] = function(parts, permitId) -- Settle.run
-            local isDone = false
-            for index = 1, #parts do
-              local position = parts[index].recordPosition
-              if position then
-                local isFound
-                repeat
-                  local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                  repeat
-                    local value = values[position]
-                    if not value then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    local missingBytes = partsAt + partsBytes - (#value + 1)
-                    if missingBytes % 8 ~= 0 then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    if missingBytes ~= 0 then partsAt = #value + 1 end
-                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                  until true
-                  if not record or record_status == 'U' then
-                    isFound = false
-                    break
-                  end
-                  local isOpen, hasReserved = record_status == 'A', false
-                  local index2, offset = 1, record_partsAt
-                  while offset <= #record_value do
-                    local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                    local answerAt = afterFlags - 8
-                    local recorded_nextAt = answerAt + 8 * count
-                    if flags % 2 >= 1 then
-                      hasReserved = true
-                      local part
-                      repeat
-                        local likely = parts[index2]
-                        if likely and KEYS[likely.position] == keyName then
-                          part = likely
-                          break
-                        end
-                        parts.byKeyName = parts.byKeyName or F[74](parts) -- indexByKeyName
-                        part = parts.byKeyName[keyName]
-                      until true
-                      if part and isOpen then
-                        repeat
-                          if not (flags % 16 >= 8) then break end
-                          local position2 = part.position
-                          local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                          changed[position2] = key
-                          if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
-                          local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
-                          do
-                            local addedUnits = -cost
-                            local ledger = key.ledger or F[16](key) -- Ledger.open
-                            local entries, isHeld
-                            repeat
-                              local entries2 = ledger.entries
-                              local ownEnd = record_ends + -record_ends % record_ttlUs
-                              local ownUnits, kept, otherHolds = addedUnits, '', 0
-                              for offset2 = 1, #entries2, 40 do
-                                local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                local isHold = name == '        '
-                                if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                  ownUnits = ownUnits + units
-                                elseif not isHold or ends > now then
-                                  kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                  otherHolds = otherHolds + (isHold and 1 or 0)
-                                end
-                              end
-                              if ownUnits <= 0 or otherHolds >= 128 then
-                                entries, isHeld = kept, false
-                                break
-                              end
-                              entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                            until true
-                            ledger.entries = entries
-                            if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                          end
-                        until true
-                        repeat
-                          local trueCost = part.cost
-                          if not trueCost or trueCost == cost then break end
-                          local position2 = part.position
-                          local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                          changed[position2] = key
-                          if trueCost > cost then
-                            F[59](key, trueCost - cost) -- KeyState.charge
-                            break
-                          end
-                          local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
-                          repeat
-                            local policy = key.policy
-                            local marks, lacking
-                            repeat
-                              if rules ~= policy.rules then
-                                local marks2, lacking2
-                                repeat
-                                  local zeros = string.rep('\000', 512)
-                                  local oldCounts = F[94](rules .. '|' .. zeros, 1, '') -- Counts.decode
-                                  if not oldCounts then
-                                    marks2, lacking2 = nil
-                                    break
-                                  end
-                                  local oldLimits, oldWidth = {}, 0
-                                  for index3, count2 in ipairs(oldCounts) do
-                                    oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
-                                  end
-                                  local oldMarks, oldLacking
-                                  repeat
-                                    local marks3 = { nil }
-                                    if flags % 4 >= 2 then
-                                      local lacking3 = {}
-                                      for index3 = 1, #oldLimits do
-                                        local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
-                                        marks3[index3], lacking3[index3] = mark, cost - units
-                                      end
-                                      oldMarks, oldLacking = marks3, lacking3
-                                      break
-                                    end
-                                    local countBefore = 1
-                                    for index3 = 1, #oldLimits do
-                                      local algorithm = oldLimits[index3].algorithm
-                                      marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                      countBefore = countBefore + algorithm.width
-                                    end
-                                    oldMarks, oldLacking = marks3, nil
-                                  until true
-                                  F[133](policy) -- Rules.nameLimits
-                                  local kept = F[141](oldCounts, policy.limits) -- SameLimit.keptCounts
-                                  local marks3, lacking3 = {}, {}
-                                  for index3, limit in ipairs(policy.limits) do
-                                    local count2 = kept[index3]
-                                    if count2 then
-                                      marks3[index3] = F[116](count2.limit, oldMarks[count2.index], limit) -- carryMark
-                                      lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
-                                    else
-                                      marks3[index3], lacking3[index3] = 0, cost
-                                    end
-                                  end
-                                  marks2, lacking2 = marks3, lacking3
-                                until true
-                                marks, lacking = marks2, lacking2
-                                break
-                              end
-                              local marks2, lacking2
-                              repeat
-                                local limits = policy.limits
-                                local width = policy.width
-                                local marks3 = { nil }
-                                if flags % 4 >= 2 then
-                                  local lacking3 = {}
-                                  for index3 = 1, #limits do
-                                    local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
-                                    marks3[index3], lacking3[index3] = mark, cost - units
-                                  end
-                                  marks2, lacking2 = marks3, lacking3
-                                  break
-                                end
-                                local countBefore = 1
-                                for index3 = 1, #limits do
-                                  local algorithm = limits[index3].algorithm
-                                  marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                  countBefore = countBefore + algorithm.width
-                                end
-                                marks2, lacking2 = marks3, nil
-                              until true
-                              marks, lacking = marks2, lacking2
-                            until true
-                            if not marks then
-                              receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
-                              break
-                            end
-                            receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
-                          until true
-                          if receipt then
-                            repeat
-                              local units = cost - trueCost
-                              local ledger = key.ledger and F[16](key) -- Ledger.open
-                              if ledger and receipt_takenAt <= ledger.resetAt then break end
-                              for index3 = 1, #key.limits do
-                                local limit, state = key.limits[index3], key.states[index3]
-                                local given = receipt_lacking and units - receipt_lacking[index3] or units
-                                local mark = receipt_marks and receipt_marks[index3]
-                                limit.algorithm.advance(limit, state)
-                                if given > 0 and ledger and limit.isTokenBucket then
-                                  do
-                                    local limit2, state2 = key.limits[index3], key.states[index3]
-                                    local refunds = key.ledger.refunds and key.ledger.refunds[index3]
-                                    local fullAt = state2[1] > now and state2[1] or now
-                                    local newestMark = refunds and F[119](refunds, fullAt) or fullAt -- Refunds.positionOf
-                                    local returnsAt
-                                    repeat
-                                      if mark and refunds then
-                                        local instant = mark - refunds.baseSum
-                                        for index4, refundPosition in ipairs(refunds.positions) do
-                                          if refundPosition > mark then break end
-                                          instant = instant - refunds.sizes[index4]
-                                        end
-                                        returnsAt = instant
-                                        break
-                                      end
-                                      returnsAt = mark or receipt_takenAt
-                                    until true
-                                    local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                                    if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                                      local hasMark = mark and mark ~= 2 ^ 1024
-                                      key.ledger.refunds = key.ledger.refunds or F[123](key, '') -- Refunds.decode
-                                      do
-                                        local refunds2 = key.ledger.refunds[index3]
-                                        local position3 = hasMark and mark or newestMark - givenUs
-                                        local positions, sizes = refunds2.positions, refunds2.sizes
-                                        local index4 = 1
-                                        while positions[index4] and positions[index4] <= position3 do
-                                          index4 = index4 + 1
-                                        end
-                                        table.insert(positions, index4, position3)
-                                        table.insert(sizes, index4, givenUs)
-                                        while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                                          refunds2.baseSum = refunds2.baseSum + sizes[1]
-                                          table.remove(positions, 1)
-                                          table.remove(sizes, 1)
-                                        end
-                                        if #positions > 64 then
-                                          do
-                                            local nearest = 2
-                                            for index5 = 3, #positions do
-                                              if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
-                                            end
-                                            sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                                            table.remove(positions, nearest)
-                                            table.remove(sizes, nearest)
-                                          end
-                                        end
-                                      end
-                                    end
-                                  end
-                                elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
-                              end
-                            until true
-                          end
-                        until true
-                      end
-                    end
-                    index2, offset = index2 + 1, recorded_nextAt
-                  end
-                  if hasReserved and isOpen then
-                    values[position] = 'S' .. string.sub(values[position], 2)
-                    call('SETRANGE', KEYS[position], '0', 'S')
-                  end
-                  isFound = hasReserved
-                until true
-                isDone = isDone or isFound
-              end
-            end
-            for index = 1, #parts do
-              local isReleased
-              repeat
-                local position = parts[index].position
-                local key = F[21](position) -- Keys.forPeek
-                local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
-                if not canHoldPermits then
-                  isReleased = false
-                  break
-                end
-                if key.policy.hasPermits and F[67](key) then -- advancesWithoutWrites
-                  local isReleased2 = F[62](key, F[34], permitId) ~= nil -- advanceAndRun, Concurrency.release
-                  if isReleased2 then
-                    do
-                      local limits = key.limits
-                      for index2 = 1, #limits do
-                        if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
-                      end
-                    end
-                    changed[position] = key
-                  end
-                  isReleased = isReleased2
-                  break
-                end
-                if not F[64](key, permitId) then -- isHeldAnywhere
-                  isReleased = false
-                  break
-                end
-                isReleased = F[66](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
-              until true
-              isDone = isDone or isReleased
-            end
-            do
-              local item = isDone and 1 or 0
-              length = length + 1
-              items[length] = item
-            end
-            F[20](parts) -- Answers.pushStates
+          F[81] = function(position, status, ends) -- Records.setStatusAndEnd
+            local rest = string.sub(values[position], 10)
+            F[80](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
           end
         end
-      elseif n <= 77 then
-        if n <= 76 then
-          F[76] = function(waiter, index, delay) -- yieldToOlder
-            local yieldUs
-            repeat
-              local oldest = F[114](waiter.queues[index]) -- readOldest
-              if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
-                yieldUs = 0
-                break
-              end
-              local untilNextTryUs = oldest.ends - 250000 - now
-              yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
-            until true
-            if yieldUs == 0 then return delay end
-            return { waitUs = yieldUs, waits = delay and delay.waits }
+      elseif n <= 82 then
+        F[82] = function(parts) -- indexByKeyName
+          local byName = {}
+          for _2, part in ipairs(parts) do
+            byName[KEYS[part.position]] = part
           end
-        else
-          F[77] = function(parts, delays) -- longestWait
-            local longestUs = 0
-            for index, part in ipairs(parts) do
-              if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
-            end
-            return longestUs
-          end
+          return byName
         end
-      elseif n <= 78 then
-        F[78] = function(parts) -- Answers.pushPeeks
+      elseif n <= 83 then
+        F[83] = function(parts, permitId) -- Settle.run
+          local isDone = false
           for index = 1, #parts do
-            local key = F[21](parts[index].position) -- Keys.forPeek
-            F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
-          end
-        end
-      else
-        F[79] = function(key, heldUnits, choice) -- Answers.pushPrefix
-          local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
-          if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
-            do
-              local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
-              length = length + 1
-              items[length] = item
-            end
-          end
-        end
-      end
-    elseif n <= 111 then
-      if n <= 95 then
-        if n <= 87 then
-          if n <= 83 then
-            if n <= 81 then
-              if n <= 80 then
-                F[80] = function(status, instant, permit) -- pushRetryStatus
-                  length = length + 1
-                  items[length] = status
-                  length = length + 1
-                  items[length] = instant
-                  do
-                    local item = permit and permit.units or 0
-                    length = length + 1
-                    items[length] = item
-                  end
-                  do
-                    local item = permit and permit.ends - now or 0
-                    length = length + 1
-                    items[length] = item
-                  end
-                end
-              else
-                F[81] = function(parts, recordedParts, permitId) -- findRecordedPermit
-                  local first, isLost = nil, false
-                  for index = 1, math.min(#parts, #recordedParts) do
-                    local position = parts[index].position
-                    local hadPermit = recordedParts[index].flags % 8 >= 4
-                    if hadPermit and byKey[position].hasPermits then
-                      local permit = F[68](F[2](position), permitId) -- Permits.find, Keys.forChange
-                      first = permit and (not first or permit.ends < first.ends) and permit or first
-                      isLost = isLost or not permit
-                    end
-                  end
-                  return first, isLost
-                end
-              end
-            elseif n <= 82 then
-              F[82] = function(parts, reference, permitId) -- Answers.repeatRecorded
-                local record
+            local position = parts[index].recordPosition
+            if position then
+              local isFound
+              repeat
+                local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                 repeat
-                  local position = reference.position
                   local value = values[position]
                   if not value then
-                    record = nil
+                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                     break
                   end
                   local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
                   if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                    record = nil
+                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                     break
                   end
                   if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                    record = nil
+                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                     break
                   end
                   local missingBytes = partsAt + partsBytes - (#value + 1)
                   if missingBytes % 8 ~= 0 then
-                    record = nil
+                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                     break
                   end
-                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+                  if missingBytes ~= 0 then partsAt = #value + 1 end
+                  record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
                 until true
-                if not record then return false end
-                if record.request ~= reference.request then
-                  length = length + 1
-                  items[length] = 2
-                  return true
+                if not record or record_status == 'U' then
+                  isFound = false
+                  break
                 end
-                local parts2 = { nil }
-                local offset = record.partsAt
-                while offset <= #record.value do
-                  local value = record.value
-                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                local isOpen, hasReserved = record_status == 'A', false
+                local index2, offset = 1, record_partsAt
+                while offset <= #record_value do
+                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
                   local answerAt = afterFlags - 8
-                  local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                  parts2[#parts2 + 1], offset = part, part.nextAt
-                end
-                local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[81](parts, parts2, permitId) end -- findRecordedPermit
-                local isRevoked = record.status == 'U' or isPermitLost
-                local isAllowed = not isRevoked and record.status ~= 'D'
-                local hasSameLimits = record.hash == reference.hash
-                if hasSameLimits and not isRevoked then
-                  F[80](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
-                  for _2, part in ipairs(parts2) do
-                    for offset2 = part.answerAt, part.nextAt - 1, 8 do
-                      local number = unpackNumbers('<d', part.value, offset2)
-                      length = length + 1
-                      items[length] = number
+                  local recorded_nextAt = answerAt + 8 * count
+                  if flags % 2 >= 1 then
+                    hasReserved = true
+                    local part
+                    repeat
+                      local likely = parts[index2]
+                      if likely and KEYS[likely.position] == keyName then
+                        part = likely
+                        break
+                      end
+                      parts.byKeyName = parts.byKeyName or F[82](parts) -- indexByKeyName
+                      part = parts.byKeyName[keyName]
+                    until true
+                    if part and isOpen then
+                      repeat
+                        if not (flags % 16 >= 8) then break end
+                        local position2 = part.position
+                        local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                        changed[position2] = key
+                        if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
+                        local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
+                        do
+                          local addedUnits = -cost
+                          local ledger = key.ledger or F[16](key) -- Ledger.open
+                          local entries, isHeld
+                          repeat
+                            local entries2 = ledger.entries
+                            local ownEnd = record_ends + -record_ends % record_ttlUs
+                            local ownUnits, kept, otherHolds = addedUnits, '', 0
+                            for offset2 = 1, #entries2, 40 do
+                              local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                              local isHold = name == '        '
+                              if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                ownUnits = ownUnits + units
+                              elseif not isHold or ends > now then
+                                kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                otherHolds = otherHolds + (isHold and 1 or 0)
+                              end
+                            end
+                            if ownUnits <= 0 or otherHolds >= 128 then
+                              entries, isHeld = kept, false
+                              break
+                            end
+                            entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                          until true
+                          ledger.entries = entries
+                          if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                        end
+                      until true
+                      repeat
+                        local trueCost = part.cost
+                        if not trueCost or trueCost == cost then break end
+                        local position2 = part.position
+                        local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                        changed[position2] = key
+                        if trueCost > cost then
+                          F[67](key, trueCost - cost) -- KeyState.charge
+                          break
+                        end
+                        local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                        repeat
+                          local policy = key.policy
+                          local marks, lacking
+                          repeat
+                            if rules ~= policy.rules then
+                              local marks2, lacking2
+                              repeat
+                                local zeros = string.rep('\000', 512)
+                                local oldCounts = F[104](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                if not oldCounts then
+                                  marks2, lacking2 = nil
+                                  break
+                                end
+                                local oldLimits, oldWidth = {}, 0
+                                for index3, count2 in ipairs(oldCounts) do
+                                  oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
+                                end
+                                local oldMarks, oldLacking
+                                repeat
+                                  local marks3 = { nil }
+                                  if flags % 4 >= 2 then
+                                    local lacking3 = {}
+                                    for index3 = 1, #oldLimits do
+                                      local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
+                                      marks3[index3], lacking3[index3] = mark, cost - units
+                                    end
+                                    oldMarks, oldLacking = marks3, lacking3
+                                    break
+                                  end
+                                  local countBefore = 1
+                                  for index3 = 1, #oldLimits do
+                                    local algorithm = oldLimits[index3].algorithm
+                                    marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                    countBefore = countBefore + algorithm.width
+                                  end
+                                  oldMarks, oldLacking = marks3, nil
+                                until true
+                                F[143](policy) -- Rules.nameLimits
+                                local kept = F[151](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                local marks3, lacking3 = {}, {}
+                                for index3, limit in ipairs(policy.limits) do
+                                  local count2 = kept[index3]
+                                  if count2 then
+                                    marks3[index3] = F[126](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                    lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
+                                  else
+                                    marks3[index3], lacking3[index3] = 0, cost
+                                  end
+                                end
+                                marks2, lacking2 = marks3, lacking3
+                              until true
+                              marks, lacking = marks2, lacking2
+                              break
+                            end
+                            local marks2, lacking2
+                            repeat
+                              local limits = policy.limits
+                              local width = policy.width
+                              local marks3 = { nil }
+                              if flags % 4 >= 2 then
+                                local lacking3 = {}
+                                for index3 = 1, #limits do
+                                  local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
+                                  marks3[index3], lacking3[index3] = mark, cost - units
+                                end
+                                marks2, lacking2 = marks3, lacking3
+                                break
+                              end
+                              local countBefore = 1
+                              for index3 = 1, #limits do
+                                local algorithm = limits[index3].algorithm
+                                marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                countBefore = countBefore + algorithm.width
+                              end
+                              marks2, lacking2 = marks3, nil
+                            until true
+                            marks, lacking = marks2, lacking2
+                          until true
+                          if not marks then
+                            receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                            break
+                          end
+                          receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
+                        until true
+                        if receipt then
+                          repeat
+                            local units = cost - trueCost
+                            local ledger = key.ledger and F[16](key) -- Ledger.open
+                            if ledger and receipt_takenAt <= ledger.resetAt then break end
+                            for index3 = 1, #key.limits do
+                              local limit, state = key.limits[index3], key.states[index3]
+                              local given = receipt_lacking and units - receipt_lacking[index3] or units
+                              local mark = receipt_marks and receipt_marks[index3]
+                              limit.algorithm.advance(limit, state)
+                              if given > 0 and ledger and limit.isTokenBucket then
+                                do
+                                  local limit2, state2 = key.limits[index3], key.states[index3]
+                                  local refunds = key.ledger.refunds and key.ledger.refunds[index3]
+                                  local fullAt = state2[1] > now and state2[1] or now
+                                  local newestMark = refunds and F[129](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                  local returnsAt
+                                  repeat
+                                    if mark and refunds then
+                                      local instant = mark - refunds.baseSum
+                                      for index4, refundPosition in ipairs(refunds.positions) do
+                                        if refundPosition > mark then break end
+                                        instant = instant - refunds.sizes[index4]
+                                      end
+                                      returnsAt = instant
+                                      break
+                                    end
+                                    returnsAt = mark or receipt_takenAt
+                                  until true
+                                  local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                                  if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                                    local hasMark = mark and mark ~= 2 ^ 1024
+                                    key.ledger.refunds = key.ledger.refunds or F[133](key, '') -- Refunds.decode
+                                    do
+                                      local refunds2 = key.ledger.refunds[index3]
+                                      local position3 = hasMark and mark or newestMark - givenUs
+                                      local positions, sizes = refunds2.positions, refunds2.sizes
+                                      local index4 = 1
+                                      while positions[index4] and positions[index4] <= position3 do
+                                        index4 = index4 + 1
+                                      end
+                                      table.insert(positions, index4, position3)
+                                      table.insert(sizes, index4, givenUs)
+                                      while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                                        refunds2.baseSum = refunds2.baseSum + sizes[1]
+                                        table.remove(positions, 1)
+                                        table.remove(sizes, 1)
+                                      end
+                                      if #positions > 64 then
+                                        do
+                                          local nearest = 2
+                                          for index5 = 3, #positions do
+                                            if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
+                                          end
+                                          sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                                          table.remove(positions, nearest)
+                                          table.remove(sizes, nearest)
+                                        end
+                                      end
+                                    end
+                                  end
+                                end
+                              elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
+                            end
+                          until true
+                        end
+                      until true
                     end
                   end
-                else
-                  if isAllowed then
-                    F[80](4, record.answeredAt, permit) -- pushRetryStatus
-                  else
-                    F[80](3, record.ends) -- pushRetryStatus
+                  index2, offset = index2 + 1, recorded_nextAt
+                end
+                if hasReserved and isOpen then
+                  values[position] = 'S' .. string.sub(values[position], 2)
+                  call('SETRANGE', KEYS[position], '0', 'S')
+                end
+                isFound = hasReserved
+              until true
+              isDone = isDone or isFound
+            end
+          end
+          for index = 1, #parts do
+            local isReleased
+            repeat
+              local position = parts[index].position
+              local key = F[21](position) -- Keys.forPeek
+              local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
+              if not canHoldPermits then
+                isReleased = false
+                break
+              end
+              if key.policy.hasPermits and F[75](key) then -- advancesWithoutWrites
+                local isReleased2 = F[70](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+                if isReleased2 then
+                  do
+                    local limits = key.limits
+                    for index2 = 1, #limits do
+                      if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
+                    end
                   end
-                  if F[71](record) then -- Records.isRefund
-                    F[20](parts) -- Answers.pushStates
-                  else
-                    F[78](parts) -- Answers.pushPeeks
+                  changed[position] = key
+                end
+                isReleased = isReleased2
+                break
+              end
+              if not F[72](key, permitId) then -- isHeldAnywhere
+                isReleased = false
+                break
+              end
+              isReleased = F[74](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+            until true
+            isDone = isDone or isReleased
+          end
+          do
+            local item = isDone and 1 or 0
+            length = length + 1
+            items[length] = item
+          end
+          F[20](parts) -- Answers.pushStates
+        end
+      else
+        F[84] = function(limit, state, span, takesDebt) -- chargeSpan
+          if limit.kind == 'bucket' then
+            return F[54](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+          elseif limit.kind == 'fixed-window' then
+            return F[38](limit, state, span) -- FixedWindow.chargeSpan
+          elseif limit.kind == 'sliding-window' then
+            return F[50](limit, state, span, takesDebt or limit.isSoft) -- SlidingWindow.chargeSpan
+          elseif limit.kind == 'calendar-window' then
+            return F[24](limit, state, span) -- CalendarWindow.chargeSpan
+          elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
+          return 0
+        end
+      end
+    elseif n <= 119 then
+      if n <= 101 then
+        if n <= 92 then
+          if n <= 88 then
+            if n <= 86 then
+              if n <= 85 then
+                F[85] = function(waiter, index, delay) -- yieldToOlder
+                  local yieldUs
+                  repeat
+                    local oldest = F[124](waiter.queues[index]) -- readOldest
+                    if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
+                      yieldUs = 0
+                      break
+                    end
+                    local untilNextTryUs = oldest.ends - 250000 - now
+                    yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
+                  until true
+                  if yieldUs == 0 then return delay end
+                  return { waitUs = yieldUs, waits = delay and delay.waits }
+                end
+              else
+                F[86] = function(parts, delays) -- longestWait
+                  local longestUs = 0
+                  for index, part in ipairs(parts) do
+                    if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
+                  end
+                  return longestUs
+                end
+              end
+            elseif n <= 87 then
+              F[87] = function(parts, waiter) -- Waits.decide
+                local delays, hasSharedDenial = nil, false
+                for index = 1, #parts do
+                  local part = parts[index]
+                  local position = part.position
+                  local key = changed[position] or F[3](position, false) -- KeyReader.read
+                  changed[position] = key
+                  local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
+                  if waiter and not (delay and delay.waitUs > 0) then delay = F[85](waiter, index, delay) end -- yieldToOlder
+                  if delay then
+                    delays = delays or {}
+                    delays[index] = delay
+                    hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
                   end
                 end
-                return true
+                if not delays then return 0 end
+                if hasSharedDenial then
+                  local byName, byPart = {}, {}
+                  for index, part in ipairs(parts) do
+                    local position = part.position
+                    local key = changed[position] or F[3](position, false) -- KeyReader.read
+                    changed[position] = key
+                    local name = string.match(key.name, '({[^}]*})[^}]*$')
+                    local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
+                    caller.waitUs = math.max(caller.waitUs, delays[index] and delays[index].waitUs or 0)
+                    caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
+                    byName[name], byPart[index] = caller, caller
+                  end
+                  for index, part in ipairs(parts) do
+                    local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                    local waits = delays[index] and delays[index].waits
+                    if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
+                      local cost = part.cost
+                      local isCertain = false
+                      for index2, limit in ipairs(key.limits) do
+                        if waits[index2] and not limit.isSoft then
+                          local addition
+                          repeat
+                            local limit2, state = key.limits[index2], key.states[index2]
+                            if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
+                              addition = nil
+                              break
+                            end
+                            local held = F[63](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                            if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
+                              addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
+                              break
+                            end
+                            if limit2.kind ~= 'sliding-window' then
+                              addition = nil
+                              break
+                            end
+                            local spent = math.max(state[2] - held, 0)
+                            if spent + cost > limit2.capacity then
+                              addition = nil
+                              break
+                            end
+                            addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
+                          until true
+                          local total = addition and F[153](key, addition) -- Tallies.add
+                          if addition == nil or total > limit.capacity then isCertain = true end
+                        end
+                      end
+                      caller.hasCertainExcess = caller.hasCertainExcess or isCertain
+                    end
+                  end
+                  for index, part in ipairs(parts) do
+                    local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                    local blockUs = key.policy.blockUs
+                    if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
+                      local delay = delays[index] or { waitUs = 0 }
+                      delay.blockedUs = caller.blockedUs
+                      if blockUs > 0 and caller.hasCertainExcess then
+                        F[121](key, blockUs) -- Metadata.block
+                        delay.blockedUs = blockUs
+                      end
+                      delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+                      delays[index] = delay
+                    end
+                  end
+                end
+                return F[86](parts, delays), delays -- longestWait
               end
             else
-              F[83] = function(parts, permitId) -- Answers.repeatHeld
+              F[88] = function(parts) -- Answers.pushPeeks
+                for index = 1, #parts do
+                  local key = F[21](parts[index].position) -- Keys.forPeek
+                  F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
+                end
+              end
+            end
+          elseif n <= 90 then
+            if n <= 89 then
+              F[89] = function(key, heldUnits, choice) -- Answers.pushPrefix
+                local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+                if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+                  do
+                    local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
+                    length = length + 1
+                    items[length] = item
+                  end
+                end
+              end
+            else
+              F[90] = function(status, instant, permit) -- pushRetryStatus
+                length = length + 1
+                items[length] = status
+                length = length + 1
+                items[length] = instant
+                do
+                  local item = permit and permit.units or 0
+                  length = length + 1
+                  items[length] = item
+                end
+                do
+                  local item = permit and permit.ends - now or 0
+                  length = length + 1
+                  items[length] = item
+                end
+              end
+            end
+          elseif n <= 91 then
+            F[91] = function(parts, recordedParts, permitId) -- findRecordedPermit
+              local first, isLost = nil, false
+              for index = 1, math.min(#parts, #recordedParts) do
+                local position = parts[index].position
+                local hadPermit = recordedParts[index].flags % 8 >= 4
+                if hadPermit and byKey[position].hasPermits then
+                  local permit = F[76](F[2](position), permitId) -- Permits.find, Keys.forChange
+                  first = permit and (not first or permit.ends < first.ends) and permit or first
+                  isLost = isLost or not permit
+                end
+              end
+              return first, isLost
+            end
+          else
+            F[92] = function(parts, reference, permitId) -- Answers.repeatRecorded
+              local record
+              repeat
+                local position = reference.position
+                local value = values[position]
+                if not value then
+                  record = nil
+                  break
+                end
+                local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                  record = nil
+                  break
+                end
+                if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                  record = nil
+                  break
+                end
+                local missingBytes = partsAt + partsBytes - (#value + 1)
+                if missingBytes % 8 ~= 0 then
+                  record = nil
+                  break
+                end
+                if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+              until true
+              if not record then return false end
+              if record.request ~= reference.request then
+                length = length + 1
+                items[length] = 2
+                return true
+              end
+              local parts2 = { nil }
+              local offset = record.partsAt
+              while offset <= #record.value do
+                local value = record.value
+                local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                local answerAt = afterFlags - 8
+                local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                parts2[#parts2 + 1], offset = part, part.nextAt
+              end
+              local permit, isPermitLost = nil, false
+              if permitId then permit, isPermitLost = F[91](parts, parts2, permitId) end -- findRecordedPermit
+              local isRevoked = record.status == 'U' or isPermitLost
+              local isAllowed = not isRevoked and record.status ~= 'D'
+              local hasSameLimits = record.hash == reference.hash
+              if hasSameLimits and not isRevoked then
+                F[90](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                for _2, part in ipairs(parts2) do
+                  for offset2 = part.answerAt, part.nextAt - 1, 8 do
+                    local number = unpackNumbers('<d', part.value, offset2)
+                    length = length + 1
+                    items[length] = number
+                  end
+                end
+              else
+                if isAllowed then
+                  F[90](4, record.answeredAt, permit) -- pushRetryStatus
+                else
+                  F[90](3, record.ends) -- pushRetryStatus
+                end
+                if F[79](record) then -- Records.isRefund
+                  F[20](parts) -- Answers.pushStates
+                else
+                  F[88](parts) -- Answers.pushPeeks
+                end
+              end
+              return true
+            end
+          end
+        elseif n <= 96 then
+          if n <= 94 then
+            if n <= 93 then
+              F[93] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[68](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[76](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[80](5, now, first) -- pushRetryStatus
+                F[90](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
-            end
-          elseif n <= 85 then
-            if n <= 84 then
-              F[84] = function(count) -- isInUse
-                return F[96](count) > now -- Counts.endOf
-              end
             else
-              F[85] = function(count, limit) -- overflows
-                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[97](count) > limit.capacity -- Counts.usedOf
+              F[94] = function(count) -- isInUse
+                return F[106](count) > now -- Counts.endOf
               end
             end
-          elseif n <= 86 then
-            F[86] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[135](count.limit, limit) -- SameLimit.hasSameFamily
+          elseif n <= 95 then
+            F[95] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[107](count) > limit.capacity -- Counts.usedOf
             end
           else
-            F[87] = function(counts) -- fullestOf
+            F[96] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[145](count.limit, limit) -- SameLimit.hasSameFamily
+            end
+          end
+        elseif n <= 98 then
+          if n <= 97 then
+            F[97] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[97](counts[index]) > F[97](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                if F[107](counts[index]) > F[107](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
               end
               return fullest
             end
-          end
-        elseif n <= 91 then
-          if n <= 89 then
-            if n <= 88 then
-              F[88] = function(count, limit) -- continueCount
-                local oldLimit, oldState = count.limit, count.state
-                if oldLimit.rule == limit.rule then
-                  return { unpack(oldState) }
-                elseif limit.kind == 'calendar-window' then return F[25](limit, oldState) end -- CalendarWindow.move
-                local state = F[61](limit.algorithm.width) -- Numbers.zeros
-                if limit.kind == 'bucket' then
-                  do
-                    local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
-                    local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.rate) / oldLimit.rate)
-                    local units = math.min(math.ceil(level2), limit.capacity)
-                    F[18](limit, state, units) -- takeFromBucket
-                    local refilled = math.max(units - level2, 0)
-                    state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
-                  end
-                elseif limit.kind == 'sliding-window' then
-                  do
-                    local entries
-                    repeat
-                      local entries2 = {}
-                      for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
-                        local instant, units = unpackNumbers('<dd', entry)
-                        entries2[index] = { instant = instant, units = units }
-                      end
-                      if #entries2 == 0 then
-                        entries = { { instant = oldState[2], units = oldState[1] } }
-                        break
-                      end
-                      entries = entries2
-                    until true
-                    state[1] = now - now % limit.windowUs
-                    for _2, entry in ipairs(entries) do
-                      if entry.instant >= state[1] then
-                        state[2] = state[2] + entry.units
-                      elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
-                    end
-                  end
-                elseif limit.kind == 'sliding-log' then
-                  do
-                    local instant, units = oldState[1], oldState[2]
-                    if units > 0 and not (now - instant >= limit.windowUs) then F[41](limit, state, units, instant) end -- addEntry
-                  end
+          else
+            F[98] = function(count, limit) -- continueCount
+              local oldLimit, oldState = count.limit, count.state
+              if oldLimit.rule == limit.rule then
+                return { unpack(oldState) }
+              elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
+              local state = F[69](limit.algorithm.width) -- Numbers.zeros
+              if limit.kind == 'bucket' then
+                do
+                  local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
+                  local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.rate) / oldLimit.rate)
+                  local units = math.min(math.ceil(level2), limit.capacity)
+                  F[18](limit, state, units) -- takeFromBucket
+                  local refilled = math.max(units - level2, 0)
+                  state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
                 end
-                return state
-              end
-            else
-              F[89] = function(limit, merged) -- startCount
-                local state, units = F[61](limit.algorithm.width), F[98](merged) -- Numbers.zeros, Counts.mergedUnits
-                if units > 0 and limit.kind ~= 'concurrency' then
-                  limit.algorithm.advance(limit, state)
-                  limit.algorithm.take(limit, state, math.min(units, limit.capacity))
-                end
-                return state
-              end
-            end
-          elseif n <= 90 then
-            F[90] = function(key, rulesAt) -- ChangedLimits.carryOver
-              local counts, ledgerAt = F[94](key.value, rulesAt, key.name) -- Counts.decode
-              if not counts or #counts == 0 then return nil end
-              F[133](key.policy) -- Rules.nameLimits
-              local predecessors = F[141](counts, key.limits) -- SameLimit.keptCounts
-              local oldInactive, merged = F[109](key) -- Metadata.loadInactive
-              for _2, count in ipairs(oldInactive) do
-                counts[#counts + 1] = count
-              end
-              local states, isObsolete = {}, {}
-              for index, limit in ipairs(key.limits) do
-                local count, obsoleteByCandidate
-                repeat
-                  local predecessor = predecessors[index]
-                  local isUnchanged = predecessor and predecessor.limit.countId == limit.countId
-                  if isUnchanged then
-                    count, obsoleteByCandidate = predecessor, { [predecessor] = true }
-                    break
-                  end
-                  local candidates = {}
-                  for _2, count2 in ipairs(counts) do
-                    local belongsToLimit = count2 == predecessor or F[86](count2, limit) -- wasLeftBy
-                    if belongsToLimit and F[84](count2) then candidates[#candidates + 1] = count2 end -- isInUse
-                  end
-                  local ownCounts, obsoleteByCandidate2 = {}, {}
-                  for _2, count2 in ipairs(candidates) do
-                    local hasSameId = count2.limit.id == limit.id
-                    obsoleteByCandidate2[count2] = hasSameId
-                    if hasSameId then ownCounts[#ownCounts + 1] = count2 end
-                  end
-                  local fullestOwn = F[87](ownCounts) -- fullestOf
-                  if fullestOwn and F[85](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                  count, obsoleteByCandidate = F[87](candidates), obsoleteByCandidate2 -- fullestOf
-                until true
-                for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
-                  isObsolete[candidate] = isCandidateObsolete
-                end
-                if limit.entries then
+              elseif limit.kind == 'sliding-window' then
+                do
+                  local entries
                   repeat
-                    local source = count and count.limit.entries
-                    if source == limit.entries then break end
-                    if limit.isReadOnly then
-                      limit.entries = source or limit.entries
-                      limit.skip = source and 0 or 2 ^ 31
+                    local entries2 = {}
+                    for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
+                      local instant, units = unpackNumbers('<dd', entry)
+                      entries2[index] = { instant = instant, units = units }
+                    end
+                    if #entries2 == 0 then
+                      entries = { { instant = oldState[2], units = oldState[1] } }
                       break
                     end
-                    if not source then
-                      F[52](limit.entries) -- Entries.delete
-                    elseif limit.kind == 'sliding-log' then
-                      do
-                        local name = limit.entries
-                        local log = call('LRANGE', source, 0, -1)
-                        F[52](name) -- Entries.delete
-                        for first = 1, #log, 1000 do
-                          call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
-                        end
-                      end
-                    else
-                      do
-                        local name = limit.entries
-                        local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                        F[52](name) -- Entries.delete
-                        for index2 = 1, #membersAndScores, 2 do
-                          local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
-                          call('ZADD', name, score, member)
-                        end
-                      end
-                    end
-                    limit.mayLackExpiry = true
+                    entries = entries2
                   until true
-                end
-                states[index] = count and F[88](count, limit) or F[89](limit, merged) -- continueCount, startCount
-              end
-              local inactive = {}
-              for _2, count in ipairs(counts) do
-                if not isObsolete[count] and F[84](count) then inactive[#inactive + 1] = count end -- isInUse
-              end
-              do
-                local metadata = key.metadata
-                while #inactive > 16 do
-                  local nextToMerge = 1
-                  for index = 2, #inactive do
-                    if F[100](inactive[index]) < F[100](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                  state[1] = now - now % limit.windowUs
+                  for _2, entry in ipairs(entries) do
+                    if entry.instant >= state[1] then
+                      state[2] = state[2] + entry.units
+                    elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
                   end
-                  local count = table.remove(inactive, nextToMerge)
-                  metadata.merged = F[99](metadata.merged, count) -- mergeCount
                 end
-                metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
-                for _2, count in ipairs(inactive) do
-                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[96](count)) -- Counts.endOf
+              elseif limit.kind == 'sliding-log' then
+                do
+                  local instant, units = oldState[1], oldState[2]
+                  if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
                 end
               end
-              return states, ledgerAt
+              return state
             end
-          else
-            F[91] = function(position, cost) -- checkOnce
-              local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
-              local watchedParts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = watchedParts and F[104](watchedParts) -- Levels.ofParts
-              local delay = F[5](key, cost) -- KeyState.peek
-              local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-              local heldUnits = not isTaken and key.ledger and F[55](key) or 0 -- Holds.heldUnits
-              F[79](key, heldUnits, '') -- Answers.pushPrefix
-              if isTaken then F[10](key, cost) end -- KeyState.take
-              for index, limit in ipairs(key.limits) do
-                local state = key.states[index]
-                local takenBit = isTaken and index == 1 and 1 or 0
-                do
-                  local item = 2 * (state[1] - now) + takenBit
-                  length = length + 1
-                  items[length] = item
+          end
+        elseif n <= 99 then
+          F[99] = function(limit, merged) -- startCount
+            local state, units = F[69](limit.algorithm.width), F[108](merged) -- Numbers.zeros, Counts.mergedUnits
+            if units > 0 and limit.kind ~= 'concurrency' then
+              limit.algorithm.advance(limit, state)
+              limit.algorithm.take(limit, state, math.min(units, limit.capacity))
+            end
+            return state
+          end
+        elseif n <= 100 then
+          F[100] = function(key, rulesAt) -- ChangedLimits.carryOver
+            local counts, ledgerAt = F[104](key.value, rulesAt, key.name) -- Counts.decode
+            if not counts or #counts == 0 then return nil end
+            F[143](key.policy) -- Rules.nameLimits
+            local predecessors = F[151](counts, key.limits) -- SameLimit.keptCounts
+            local oldInactive, merged = F[119](key) -- Metadata.loadInactive
+            for _2, count in ipairs(oldInactive) do
+              counts[#counts + 1] = count
+            end
+            local states, isObsolete = {}, {}
+            for index, limit in ipairs(key.limits) do
+              local count, obsoleteByCandidate
+              repeat
+                local predecessor = predecessors[index]
+                local isUnchanged = predecessor and predecessor.limit.countId == limit.countId
+                if isUnchanged then
+                  count, obsoleteByCandidate = predecessor, { [predecessor] = true }
+                  break
                 end
-                if not (limit.unitTicks == 0) then
-                  for number = 2, #state do
+                local candidates = {}
+                for _2, count2 in ipairs(counts) do
+                  local belongsToLimit = count2 == predecessor or F[96](count2, limit) -- wasLeftBy
+                  if belongsToLimit and F[94](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                end
+                local ownCounts, obsoleteByCandidate2 = {}, {}
+                for _2, count2 in ipairs(candidates) do
+                  local hasSameId = count2.limit.id == limit.id
+                  obsoleteByCandidate2[count2] = hasSameId
+                  if hasSameId then ownCounts[#ownCounts + 1] = count2 end
+                end
+                local fullestOwn = F[97](ownCounts) -- fullestOf
+                if fullestOwn and F[95](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                count, obsoleteByCandidate = F[97](candidates), obsoleteByCandidate2 -- fullestOf
+              until true
+              for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
+                isObsolete[candidate] = isCandidateObsolete
+              end
+              if limit.entries then
+                repeat
+                  local source = count and count.limit.entries
+                  if source == limit.entries then break end
+                  if limit.isReadOnly then
+                    limit.entries = source or limit.entries
+                    limit.skip = source and 0 or 2 ^ 31
+                    break
+                  end
+                  if not source then
+                    F[60](limit.entries) -- Entries.delete
+                  elseif limit.kind == 'sliding-log' then
                     do
-                      local item = state[number]
-                      length = length + 1
-                      items[length] = item
+                      local name = limit.entries
+                      local log = call('LRANGE', source, 0, -1)
+                      F[60](name) -- Entries.delete
+                      for first = 1, #log, 1000 do
+                        call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
+                      end
+                    end
+                  else
+                    do
+                      local name = limit.entries
+                      local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
+                      F[60](name) -- Entries.delete
+                      for index2 = 1, #membersAndScores, 2 do
+                        local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
+                        call('ZADD', name, score, member)
+                      end
                     end
                   end
-                end
+                  limit.mayLackExpiry = true
+                until true
               end
-              if levelsBefore then F[105](levelsBefore, F[104](watchedParts)) end -- Levels.push, Levels.ofParts
+              states[index] = count and F[98](count, limit) or F[99](limit, merged) -- continueCount, startCount
             end
-          end
-        elseif n <= 93 then
-          if n <= 92 then
-            F[92] = function(parts, blockUs) -- blockKey
-              local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- KeyReader.read
-              changed[position] = key
-              if blockUs then
-                F[111](key, blockUs) -- Metadata.block
-              else
-                do
-                  local metadata = F[107](key) -- unshare
-                  metadata.blockedUntil, metadata.blockUs = 0, 0
+            local inactive = {}
+            for _2, count in ipairs(counts) do
+              if not isObsolete[count] and F[94](count) then inactive[#inactive + 1] = count end -- isInUse
+            end
+            do
+              local metadata = key.metadata
+              while #inactive > 16 do
+                local nextToMerge = 1
+                for index = 2, #inactive do
+                  if F[110](inactive[index]) < F[110](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                 end
+                local count = table.remove(inactive, nextToMerge)
+                metadata.merged = F[109](metadata.merged, count) -- mergeCount
               end
-              length = length + 1
-              items[length] = 1
-              F[20](parts) -- Answers.pushStates
+              metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
+              for _2, count in ipairs(inactive) do
+                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[106](count)) -- Counts.endOf
+              end
             end
-          else
-            F[93] = function(parts) -- peekKeys
-              length = length + 1
-              items[length] = 0
-              F[78](parts) -- Answers.pushPeeks
-            end
-          end
-        elseif n <= 94 then
-          F[94] = function(text, offset, keyName) -- Counts.decode
-            local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
-            if not rules then return nil end
-            local counts = {}
-            for limitText in string.gmatch(rules, '[^;]+') do
-              local rule = string.match(limitText, '[^=~]*$')
-              local limit = F[131](rule) or F[132](rule) -- createKnownLimit, createUnknownLimit
-              if limit then F[129](limit, limitText) end -- setIdentity
-              if not limit or #counts == 64 then return nil end
-              local width = limit.algorithm.width
-              local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
-              if not state then return nil end
-              stateAt = stateAt + 8 * width
-              if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
-              counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
-            end
-            return counts, stateAt
+            return states, ledgerAt
           end
         else
-          F[95] = function(counts) -- Counts.encode
-            local texts, states = {}, ''
-            for index, count in ipairs(counts) do
-              texts[index] = count.limit.text
-              states = states .. pack(F[60](#count.state), unpack(count.state)) -- Numbers.formatOf
+          F[101] = function(position, cost) -- checkOnce
+            local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
+            local watchedParts = key.policy.hasThresholds and { { position = position } }
+            local levelsBefore = watchedParts and F[114](watchedParts) -- Levels.ofParts
+            local delay = F[5](key, cost) -- KeyState.peek
+            local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
+            local heldUnits = not isTaken and key.ledger and F[63](key) or 0 -- Holds.heldUnits
+            F[89](key, heldUnits, '') -- Answers.pushPrefix
+            if isTaken then F[10](key, cost) end -- KeyState.take
+            for index, limit in ipairs(key.limits) do
+              local state = key.states[index]
+              local takenBit = isTaken and index == 1 and 1 or 0
+              do
+                local item = 2 * (state[1] - now) + takenBit
+                length = length + 1
+                items[length] = item
+              end
+              if not (limit.unitTicks == 0) then
+                for number = 2, #state do
+                  do
+                    local item = state[number]
+                    length = length + 1
+                    items[length] = item
+                  end
+                end
+              end
             end
-            return table.concat(texts, ';') .. '|' .. states
+            if levelsBefore then F[115](levelsBefore, F[114](watchedParts)) end -- Levels.push, Levels.ofParts
           end
         end
-      elseif n <= 103 then
-        if n <= 99 then
-          if n <= 97 then
-            if n <= 96 then
-              F[96] = function(count) -- Counts.endOf
-                local limit = count.limit
-                if not limit.kind then return now end
-                return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
+      elseif n <= 110 then
+        if n <= 105 then
+          if n <= 103 then
+            if n <= 102 then
+              F[102] = function(parts, blockUs) -- blockKey
+                local position = parts[1].position
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
+                changed[position] = key
+                if blockUs then
+                  F[121](key, blockUs) -- Metadata.block
+                else
+                  do
+                    local metadata = F[117](key) -- unshare
+                    metadata.blockedUntil, metadata.blockUs = 0, 0
+                  end
+                end
+                length = length + 1
+                items[length] = 1
+                F[20](parts) -- Answers.pushStates
               end
             else
-              F[97] = function(count) -- Counts.usedOf
-                local limit = count.limit
-                if not limit.kind or limit.kind == 'concurrency' then
-                  return 0
-                elseif limit.kind == 'sliding-log' then
-                  return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
-                elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-                local copy = { unpack(count.state) }
-                limit.algorithm.advance(limit, copy)
-                return limit.algorithm.consumed(limit, copy)
+              F[103] = function(parts) -- peekKeys
+                length = length + 1
+                items[length] = 0
+                F[88](parts) -- Answers.pushPeeks
               end
             end
-          elseif n <= 98 then
-            F[98] = function(merged) -- Counts.mergedUnits
-              if now >= merged.ends then
-                return 0
-              elseif now <= merged.from then return merged.units end
-              return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
+          elseif n <= 104 then
+            F[104] = function(text, offset, keyName) -- Counts.decode
+              local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
+              if not rules then return nil end
+              local counts = {}
+              for limitText in string.gmatch(rules, '[^;]+') do
+                local rule = string.match(limitText, '[^=~]*$')
+                local limit = F[141](rule) or F[142](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[139](limit, limitText) end -- setIdentity
+                if not limit or #counts == 64 then return nil end
+                local width = limit.algorithm.width
+                local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
+                if not state then return nil end
+                stateAt = stateAt + 8 * width
+                if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
+                counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
+              end
+              return counts, stateAt
             end
           else
-            F[99] = function(merged, count) -- mergeCount
-              local ends = F[96](count) -- Counts.endOf
-              local from = count.limit.kind == 'bucket' and now or ends
-              return { units = math.max(F[98](merged), F[97](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+            F[105] = function(counts) -- Counts.encode
+              local texts, states = {}, ''
+              for index, count in ipairs(counts) do
+                texts[index] = count.limit.text
+                states = states .. pack(F[68](#count.state), unpack(count.state)) -- Numbers.formatOf
+              end
+              return table.concat(texts, ';') .. '|' .. states
             end
           end
-        elseif n <= 101 then
-          if n <= 100 then
-            F[100] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[96](count) -- Counts.endOf
+        elseif n <= 107 then
+          if n <= 106 then
+            F[106] = function(count) -- Counts.endOf
+              local limit = count.limit
+              if not limit.kind then return now end
+              return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
             end
           else
-            F[101] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+            F[107] = function(count) -- Counts.usedOf
+              local limit = count.limit
+              if not limit.kind or limit.kind == 'concurrency' then
+                return 0
+              elseif limit.kind == 'sliding-log' then
+                return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
+              elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
+              local copy = { unpack(count.state) }
+              limit.algorithm.advance(limit, copy)
+              return limit.algorithm.consumed(limit, copy)
+            end
+          end
+        elseif n <= 108 then
+          F[108] = function(merged) -- Counts.mergedUnits
+            if now >= merged.ends then
+              return 0
+            elseif now <= merged.from then return merged.units end
+            return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
+          end
+        elseif n <= 109 then
+          F[109] = function(merged, count) -- mergeCount
+            local ends = F[106](count) -- Counts.endOf
+            local from = count.limit.kind == 'bucket' and now or ends
+            return { units = math.max(F[108](merged), F[107](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+          end
+        else
+          F[110] = function(count) -- mergeRankOf
+            return count.limit.kind == 'concurrency' and 2 ^ 53 or F[106](count) -- Counts.endOf
+          end
+        end
+      elseif n <= 114 then
+        if n <= 112 then
+          if n <= 111 then
+            F[111] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
               local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[70](...) } -- Records.fromArguments
+              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[78](...) } -- Records.fromArguments
               if hold then
                 local periodStart, ttlUs = unpack(hold)
                 options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
               end
               return options
             end
-          end
-        elseif n <= 102 then
-          F[102] = function(parts, ...) -- Give.run
-            local options = F[101](...) -- readOptions
-            local record, units = options.record, parts[1].cost
-            local isRollback = options.takeRecordPosition ~= false
-            if isRollback then
-              do
-                local position = options.takeRecordPosition
-                local deniedUs = options.deniedUs
-                local record2, record_ends = nil
-                repeat
-                  local value = values[position]
-                  if not value then
-                    record2, record_ends = nil
-                    break
-                  end
-                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                    record2, record_ends = nil
-                    break
-                  end
-                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                    record2, record_ends = nil
-                    break
-                  end
-                  local missingBytes = partsAt + partsBytes - (#value + 1)
-                  if missingBytes % 8 ~= 0 then
-                    record2, record_ends = nil
-                    break
-                  end
-                  if missingBytes ~= 0 then partsAt = #value + 1 end
-                  record2, record_ends = true, ends
-                until true
-                if record2 then F[73](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+          else
+            F[112] = function(parts, ...) -- Give.run
+              local options = F[111](...) -- readOptions
+              local record, units = options.record, parts[1].cost
+              local isRollback = options.takeRecordPosition ~= false
+              if isRollback then
+                do
+                  local position = options.takeRecordPosition
+                  local deniedUs = options.deniedUs
+                  local record2, record_ends = nil
+                  repeat
+                    local value = values[position]
+                    if not value then
+                      record2, record_ends = nil
+                      break
+                    end
+                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                      record2, record_ends = nil
+                      break
+                    end
+                    if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                      record2, record_ends = nil
+                      break
+                    end
+                    local missingBytes = partsAt + partsBytes - (#value + 1)
+                    if missingBytes % 8 ~= 0 then
+                      record2, record_ends = nil
+                      break
+                    end
+                    if missingBytes ~= 0 then partsAt = #value + 1 end
+                    record2, record_ends = true, ends
+                  until true
+                  if record2 then F[81](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                end
               end
-            end
-            if record and F[82](parts, record) then return end -- Answers.repeatRecorded
-            local position = parts[1].position
-            local key = changed[position] or F[3](position, false) -- KeyReader.read
-            changed[position] = key
-            local isGiven
-            repeat
-              local receipt = options.receipt
-              local ledger = key.ledger and F[16](key) -- Ledger.open
-              if ledger and receipt.takenAt <= ledger.resetAt then
-                isGiven = false
-                break
-              end
-              for index = 1, #key.limits do
-                local limit, state = key.limits[index], key.states[index]
-                local given = receipt.lacking and units - receipt.lacking[index] or units
-                local mark = receipt.marks and receipt.marks[index]
-                limit.algorithm.advance(limit, state)
-                if given > 0 and ledger and limit.isTokenBucket then
-                  do
-                    local takenAt = receipt.takenAt
-                    local limit2, state2 = key.limits[index], key.states[index]
-                    local refunds = key.ledger.refunds and key.ledger.refunds[index]
-                    local fullAt = state2[1] > now and state2[1] or now
-                    local newestMark = refunds and F[119](refunds, fullAt) or fullAt -- Refunds.positionOf
-                    local returnsAt
-                    repeat
-                      if mark and refunds then
-                        local instant = mark - refunds.baseSum
-                        for index2, refundPosition in ipairs(refunds.positions) do
-                          if refundPosition > mark then break end
-                          instant = instant - refunds.sizes[index2]
+              if record and F[92](parts, record) then return end -- Answers.repeatRecorded
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              local isGiven
+              repeat
+                local receipt = options.receipt
+                local ledger = key.ledger and F[16](key) -- Ledger.open
+                if ledger and receipt.takenAt <= ledger.resetAt then
+                  isGiven = false
+                  break
+                end
+                for index = 1, #key.limits do
+                  local limit, state = key.limits[index], key.states[index]
+                  local given = receipt.lacking and units - receipt.lacking[index] or units
+                  local mark = receipt.marks and receipt.marks[index]
+                  limit.algorithm.advance(limit, state)
+                  if given > 0 and ledger and limit.isTokenBucket then
+                    do
+                      local takenAt = receipt.takenAt
+                      local limit2, state2 = key.limits[index], key.states[index]
+                      local refunds = key.ledger.refunds and key.ledger.refunds[index]
+                      local fullAt = state2[1] > now and state2[1] or now
+                      local newestMark = refunds and F[129](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local returnsAt
+                      repeat
+                        if mark and refunds then
+                          local instant = mark - refunds.baseSum
+                          for index2, refundPosition in ipairs(refunds.positions) do
+                            if refundPosition > mark then break end
+                            instant = instant - refunds.sizes[index2]
+                          end
+                          returnsAt = instant
+                          break
                         end
-                        returnsAt = instant
-                        break
-                      end
-                      returnsAt = mark or takenAt
-                    until true
-                    local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                    if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                      local hasMark = mark and mark ~= 2 ^ 1024
-                      key.ledger.refunds = key.ledger.refunds or F[123](key, '') -- Refunds.decode
-                      do
-                        local refunds2 = key.ledger.refunds[index]
-                        local position2 = hasMark and mark or newestMark - givenUs
-                        local positions, sizes = refunds2.positions, refunds2.sizes
-                        local index2 = 1
-                        while positions[index2] and positions[index2] <= position2 do
-                          index2 = index2 + 1
-                        end
-                        table.insert(positions, index2, position2)
-                        table.insert(sizes, index2, givenUs)
-                        while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                          refunds2.baseSum = refunds2.baseSum + sizes[1]
-                          table.remove(positions, 1)
-                          table.remove(sizes, 1)
-                        end
-                        if #positions > 64 then
-                          do
-                            local nearest = 2
-                            for index3 = 3, #positions do
-                              if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                        returnsAt = mark or takenAt
+                      until true
+                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                      if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                        local hasMark = mark and mark ~= 2 ^ 1024
+                        key.ledger.refunds = key.ledger.refunds or F[133](key, '') -- Refunds.decode
+                        do
+                          local refunds2 = key.ledger.refunds[index]
+                          local position2 = hasMark and mark or newestMark - givenUs
+                          local positions, sizes = refunds2.positions, refunds2.sizes
+                          local index2 = 1
+                          while positions[index2] and positions[index2] <= position2 do
+                            index2 = index2 + 1
+                          end
+                          table.insert(positions, index2, position2)
+                          table.insert(sizes, index2, givenUs)
+                          while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                            refunds2.baseSum = refunds2.baseSum + sizes[1]
+                            table.remove(positions, 1)
+                            table.remove(sizes, 1)
+                          end
+                          if #positions > 64 then
+                            do
+                              local nearest = 2
+                              for index3 = 3, #positions do
+                                if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                              end
+                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                              table.remove(positions, nearest)
+                              table.remove(sizes, nearest)
                             end
-                            sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                            table.remove(positions, nearest)
-                            table.remove(sizes, nearest)
                           end
                         end
                       end
                     end
-                  end
-                elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
-              end
-              isGiven = true
-            until true
-            if isGiven and options.hold then
-              do
-                local reservation = options.hold
-                local addedUnits = -units
-                local ledger = key.ledger or F[16](key) -- Ledger.open
-                local entries, isHeld
-                repeat
-                  local entries2 = ledger.entries
-                  local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
-                  local ownUnits, kept, otherHolds = addedUnits, '', 0
-                  for offset = 1, #entries2, 40 do
-                    local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                    local isHold = name == '        '
-                    if isHold and ends == ownEnd and periodStart == reservation.periodStart then
-                      ownUnits = ownUnits + units2
-                    elseif not isHold or ends > now then
-                      kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                      otherHolds = otherHolds + (isHold and 1 or 0)
+                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
+                end
+                isGiven = true
+              until true
+              if isGiven and options.hold then
+                do
+                  local reservation = options.hold
+                  local addedUnits = -units
+                  local ledger = key.ledger or F[16](key) -- Ledger.open
+                  local entries, isHeld
+                  repeat
+                    local entries2 = ledger.entries
+                    local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+                    local ownUnits, kept, otherHolds = addedUnits, '', 0
+                    for offset = 1, #entries2, 40 do
+                      local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                      local isHold = name == '        '
+                      if isHold and ends == ownEnd and periodStart == reservation.periodStart then
+                        ownUnits = ownUnits + units2
+                      elseif not isHold or ends > now then
+                        kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                        otherHolds = otherHolds + (isHold and 1 or 0)
+                      end
                     end
-                  end
-                  if ownUnits <= 0 or otherHolds >= 128 then
-                    entries, isHeld = kept, false
-                    break
-                  end
-                  entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
-                until true
-                ledger.entries = entries
-                if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
+                    if ownUnits <= 0 or otherHolds >= 128 then
+                      entries, isHeld = kept, false
+                      break
+                    end
+                    entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
+                  until true
+                  ledger.entries = entries
+                  if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
+                end
+              end
+              do
+                local item = isGiven and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              local answerAt = length + 1
+              F[20](parts) -- Answers.pushStates
+              if record then
+                local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
+                F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
               end
             end
-            do
-              local item = isGiven and 1 or 0
-              length = length + 1
-              items[length] = item
+          end
+        elseif n <= 113 then
+          F[113] = function(key, limit, state) -- levelOf
+            local since = limit.algorithm.hasPeriods and state[1] or 0
+            return math.max(limit.algorithm.consumed(limit, state) - F[63](key, since), 0) -- Holds.heldUnits
+          end
+        else
+          F[114] = function(parts) -- Levels.ofParts
+            local levels = nil
+            for _2, part in ipairs(parts) do
+              if byKey[part.position].hasThresholds then
+                local key = F[21](part.position) -- Keys.forPeek
+                F[5](key, 0) -- KeyState.peek
+                levels = levels or {}
+                for index, limit in ipairs(key.limits) do
+                  levels[#levels + 1] = F[113](key, limit, key.states[index]) -- levelOf
+                end
+              end
             end
-            local answerAt = length + 1
-            F[20](parts) -- Answers.pushStates
-            if record then
-              local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
-              F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+            return levels
+          end
+        end
+      elseif n <= 116 then
+        if n <= 115 then
+          F[115] = function(before, after) -- Levels.push
+            length = length + 1
+            items[length] = '!'
+            for _2, level in ipairs(before) do
+              length = length + 1
+              items[length] = level
+            end
+            for _2, level in ipairs(after) do
+              length = length + 1
+              items[length] = level
             end
           end
         else
-          F[103] = function(key, limit, state) -- levelOf
-            local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[55](key, since), 0) -- Holds.heldUnits
-          end
-        end
-      elseif n <= 107 then
-        if n <= 105 then
-          if n <= 104 then
-            F[104] = function(parts) -- Levels.ofParts
-              local levels = nil
-              for _2, part in ipairs(parts) do
-                if byKey[part.position].hasThresholds then
-                  local key = F[21](part.position) -- Keys.forPeek
-                  F[5](key, 0) -- KeyState.peek
-                  levels = levels or {}
-                  for index, limit in ipairs(key.limits) do
-                    levels[#levels + 1] = F[103](key, limit, key.states[index]) -- levelOf
-                  end
-                end
-              end
-              return levels
-            end
-          else
-            F[105] = function(before, after) -- Levels.push
-              length = length + 1
-              items[length] = '!'
-              for _2, level in ipairs(before) do
-                length = length + 1
-                items[length] = level
-              end
-              for _2, level in ipairs(after) do
-                length = length + 1
-                items[length] = level
-              end
-            end
-          end
-        elseif n <= 106 then
-          F[106] = function(choice) -- Metadata.forChoice
+          F[116] = function(choice) -- Metadata.forChoice
             return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
           end
-        else
-          F[107] = function(key) -- unshare
-            if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
-            return key.metadata
-          end
         end
-      elseif n <= 109 then
-        if n <= 108 then
-          F[108] = function(key) -- readBlockAndInactive
-            local value = key.value
-            local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
-            if not head then return nil end
-            local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
-            if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[107](key) -- unshare
-            if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
-            if inactiveUntil > now then
-              metadata.inactiveUntil = inactiveUntil
-              metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
-            end
-            return 33 + textBytes + 1
-          end
-        else
-          F[109] = function(key) -- Metadata.loadInactive
-            local metadata = F[107](key) -- unshare
-            if not metadata.inactive then
-              local text = metadata.inactiveText
-              local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
-              local units, from, ends = unpack(merged)
-              metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[94](text, 25, key.name) or {} -- Counts.decode
-            end
-            return metadata.inactive, metadata.merged
-          end
+      elseif n <= 117 then
+        F[117] = function(key) -- unshare
+          if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
+          return key.metadata
         end
-      elseif n <= 110 then
-        F[110] = function(key) -- Metadata.encodeHeader
-          local metadata, policy = key.metadata, key.policy
-          local header = policy.header
-          if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
-          if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
-          local text
-          repeat
-            local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
-            if not isLoaded then
-              text = metadata.inactiveText
-              break
-            end
-            local merged = metadata.merged
-            text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[95](metadata.inactive) -- Counts.encode
-          until true
-          local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
-          return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
+      elseif n <= 118 then
+        F[118] = function(key) -- readBlockAndInactive
+          local value = key.value
+          local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
+          if not head then return nil end
+          local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
+          if textBytes % 1 ~= 0 or textBytes > #value then return nil end
+          local metadata = F[117](key) -- unshare
+          if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
+          if inactiveUntil > now then
+            metadata.inactiveUntil = inactiveUntil
+            metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
+          end
+          return 33 + textBytes + 1
         end
       else
-        F[111] = function(key, blockUs) -- Metadata.block
-          local metadata = F[107](key) -- unshare
-          if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+        F[119] = function(key) -- Metadata.loadInactive
+          local metadata = F[117](key) -- unshare
+          if not metadata.inactive then
+            local text = metadata.inactiveText
+            local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
+            local units, from, ends = unpack(merged)
+            metadata.merged = { units = units, from = from, ends = ends }
+            metadata.inactive = F[104](text, 25, key.name) or {} -- Counts.decode
+          end
+          return metadata.inactive, metadata.merged
         end
       end
-    elseif n <= 127 then
-      if n <= 119 then
-        if n <= 115 then
-          if n <= 113 then
-            if n <= 112 then
-              F[112] = function(key) -- Metadata.storeChoice
-                if key.metadata.isShared then
-                  key.metadata = key.policy.metadata
-                else
-                  key.metadata.choice = key.policy.choice
-                end
+    elseif n <= 136 then
+      if n <= 127 then
+        if n <= 123 then
+          if n <= 121 then
+            if n <= 120 then
+              F[120] = function(key) -- Metadata.encodeHeader
+                local metadata, policy = key.metadata, key.policy
+                local header = policy.header
+                if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
+                if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
+                local text
+                repeat
+                  local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
+                  if not isLoaded then
+                    text = metadata.inactiveText
+                    break
+                  end
+                  local merged = metadata.merged
+                  text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[105](metadata.inactive) -- Counts.encode
+                until true
+                local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
+                return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
               end
             else
-              F[113] = function(fields) -- OldestWaiters.decodeWaiter
-                local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
-                local queues = {}
-                for index = 4, #fields, 2 do
-                  queues[#queues + 1] = { entryPosition = fields[index], keepUs = fields[index + 1] }
-                end
-                return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
+              F[121] = function(key, blockUs) -- Metadata.block
+                local metadata = F[117](key) -- unshare
+                if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
               end
             end
-          elseif n <= 114 then
-            F[114] = function(queue) -- readOldest
+          elseif n <= 122 then
+            F[122] = function(key) -- Metadata.storeChoice
+              if key.metadata.isShared then
+                key.metadata = key.policy.metadata
+              else
+                key.metadata.choice = key.policy.choice
+              end
+            end
+          else
+            F[123] = function(fields) -- OldestWaiters.decodeWaiter
+              local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
+              local queues = {}
+              for index = 4, #fields, 2 do
+                queues[#queues + 1] = { entryPosition = fields[index], keepUs = fields[index + 1] }
+              end
+              return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
+            end
+          end
+        elseif n <= 125 then
+          if n <= 124 then
+            F[124] = function(queue) -- readOldest
               local value = queue.entryPosition and values[queue.entryPosition]
               if not value or #value < 24 then return nil end
               local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -3694,59 +3785,59 @@ if nextKey or list and list[commandAt] then
               return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
             end
           else
-            F[115] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-              local oldest = F[114](waiter.queues[keyIndex]) -- readOldest
+            F[125] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+              local oldest = F[124](waiter.queues[keyIndex]) -- readOldest
               return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
             end
           end
-        elseif n <= 117 then
-          if n <= 116 then
-            F[116] = function(oldLimit, mark, limit) -- carryMark
-              if not F[136](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
-              local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
-              return hasMoved and -mark or mark
-            end
-          else
-            F[117] = function(baseSum) -- createRefunds
-              return { baseSum = baseSum, positions = {}, sizes = {} }
-            end
-          end
-        elseif n <= 118 then
-          F[118] = function(refunds) -- totalOf
-            local total = refunds.baseSum
-            for index = 1, #refunds.sizes do
-              total = total + refunds.sizes[index]
-            end
-            return total
+        elseif n <= 126 then
+          F[126] = function(oldLimit, mark, limit) -- carryMark
+            if not F[146](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+            local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
+            return hasMoved and -mark or mark
           end
         else
-          F[119] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[118](refunds) -- totalOf
+          F[127] = function(baseSum) -- createRefunds
+            return { baseSum = baseSum, positions = {}, sizes = {} }
           end
         end
-      elseif n <= 123 then
-        if n <= 121 then
-          if n <= 120 then
-            F[120] = function(refunds, fullAt) -- Refunds.issueMark
-              local position = F[119](refunds, fullAt) -- Refunds.positionOf
-              local lastPosition = refunds.positions[#refunds.positions]
-              if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[118](refunds), {}, {} end -- totalOf
-              return position
+      elseif n <= 131 then
+        if n <= 129 then
+          if n <= 128 then
+            F[128] = function(refunds) -- totalOf
+              local total = refunds.baseSum
+              for index = 1, #refunds.sizes do
+                total = total + refunds.sizes[index]
+              end
+              return total
             end
           else
-            F[121] = function(policy) -- rulesIdOf
-              policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
-              return policy.rulesId
+            F[129] = function(refunds, instant) -- Refunds.positionOf
+              return instant + F[128](refunds) -- totalOf
             end
           end
-        elseif n <= 122 then
-          F[122] = function(numbers) -- splitByLimit
+        elseif n <= 130 then
+          F[130] = function(refunds, fullAt) -- Refunds.issueMark
+            local position = F[129](refunds, fullAt) -- Refunds.positionOf
+            local lastPosition = refunds.positions[#refunds.positions]
+            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[128](refunds), {}, {} end -- totalOf
+            return position
+          end
+        else
+          F[131] = function(policy) -- rulesIdOf
+            policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
+            return policy.rulesId
+          end
+        end
+      elseif n <= 133 then
+        if n <= 132 then
+          F[132] = function(numbers) -- splitByLimit
             local byLimit, at = {}, 1
             while true do
               local baseSum, count = numbers[at], numbers[at + 1]
               if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
               at = at + 2
-              local refunds = F[117](baseSum) -- createRefunds
+              local refunds = F[127](baseSum) -- createRefunds
               for index = 1, count do
                 refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
@@ -3755,60 +3846,58 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[123] = function(key, text) -- Refunds.decode
+          F[133] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[122](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[121](key.policy) then return stored end -- rulesIdOf
+            local stored = F[132](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[131](key.policy) then return stored end -- rulesIdOf
             local limitCount = #key.limits
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[118](refunds)) -- totalOf
+              largest = math.max(largest, F[128](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, limitCount do
-              byLimit[index] = F[117](largest) -- createRefunds
+              byLimit[index] = F[127](largest) -- createRefunds
             end
             return byLimit
           end
         end
-      elseif n <= 125 then
-        if n <= 124 then
-          F[124] = function(byLimit, policy) -- Refunds.encode
-            local text, hasAny = '', false
-            for _2, refunds in ipairs(byLimit) do
-              local numbers = { refunds.baseSum, #refunds.positions }
-              for index, position in ipairs(refunds.positions) do
-                numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
-              end
-              text = text .. pack(F[60](#numbers), unpack(numbers)) -- Numbers.formatOf
-              hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
+      elseif n <= 134 then
+        F[134] = function(byLimit, policy) -- Refunds.encode
+          local text, hasAny = '', false
+          for _2, refunds in ipairs(byLimit) do
+            local numbers = { refunds.baseSum, #refunds.positions }
+            for index, position in ipairs(refunds.positions) do
+              numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
             end
-            return hasAny and F[121](policy) .. text or '' -- rulesIdOf
+            text = text .. pack(F[68](#numbers), unpack(numbers)) -- Numbers.formatOf
+            hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
           end
-        else
-          F[125] = function(limit, state, clearsPrevious) -- clearLimit
-            if limit.keepsPrevious and not clearsPrevious then
-              if now < state[6] then F[22](state) end -- freeEarlier
-              if now < state[3] then state[2] = state[5] end
-              local ends = limit.algorithm.unusedFrom(limit, state)
-              if ends > now then return ends end
-            end
-            for number = 1, #state do
-              state[number] = 0
-            end
-            return nil
-          end
+          return hasAny and F[131](policy) .. text or '' -- rulesIdOf
         end
-      elseif n <= 126 then
-        F[126] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+      elseif n <= 135 then
+        F[135] = function(limit, state, clearsPrevious) -- clearLimit
+          if limit.keepsPrevious and not clearsPrevious then
+            if now < state[6] then F[22](state) end -- freeEarlier
+            if now < state[3] then state[2] = state[5] end
+            local ends = limit.algorithm.unusedFrom(limit, state)
+            if ends > now then return ends end
+          end
+          for number = 1, #state do
+            state[number] = 0
+          end
+          return nil
+        end
+      else
+        F[136] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
           if onlyLimit then
             do
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               local limit = key.limits[onlyLimit]
-              F[125](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-              if limit.entries then F[52](limit.entries) end -- Entries.delete
+              F[135](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              if limit.entries then F[60](limit.entries) end -- Entries.delete
             end
           else
             do
@@ -3825,10 +3914,10 @@ if nextKey or list and list[commandAt] then
               key2.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[109](key2) -- Metadata.loadInactive
-                  local oldInactive = F[109](key) -- Metadata.loadInactive
+                  local inactive = F[119](key2) -- Metadata.loadInactive
+                  local oldInactive = F[119](key) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
-                    local totalUntil = count.limit.keepsPrevious and F[125](count.limit, count.state) -- clearLimit
+                    local totalUntil = count.limit.keepsPrevious and F[135](count.limit, count.state) -- clearLimit
                     if totalUntil then
                       inactive[#inactive + 1] = count
                       key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -3836,7 +3925,7 @@ if nextKey or list and list[commandAt] then
                   end
                   local hasTotal = #inactive > 0
                   for index, limit in ipairs(key.limits) do
-                    local totalUntil = F[125](limit, key.states[index]) -- clearLimit
+                    local totalUntil = F[135](limit, key.states[index]) -- clearLimit
                     hasTotal = hasTotal or totalUntil ~= nil
                   end
                   if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -3849,39 +3938,39 @@ if nextKey or list and list[commandAt] then
           items[length] = 1
           F[20](parts) -- Answers.pushStates
         end
-      else
-        F[127] = function(durationUs) -- formatDuration
-          local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
-          for _2, unit in ipairs(units) do
-            local name, unitUs = unpack(unit)
-            if durationUs % unitUs == 0 then return durationUs / unitUs .. name end
-          end
-          return nil
-        end
       end
-    elseif n <= 135 then
-      if n <= 131 then
-        if n <= 129 then
-          if n <= 128 then
-            F[128] = function(limit) -- impliedId
+    elseif n <= 145 then
+      if n <= 140 then
+        if n <= 138 then
+          if n <= 137 then
+            F[137] = function(durationUs) -- formatDuration
+              local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
+              for _2, unit in ipairs(units) do
+                local name, unitUs = unpack(unit)
+                if durationUs % unitUs == 0 then return durationUs / unitUs .. name end
+              end
+              return nil
+            end
+          else
+            F[138] = function(limit) -- impliedId
               if limit.kind == 'calendar-window' then
-                return F[24](limit.rule) -- CalendarWindow.impliedId
+                return F[25](limit.rule) -- CalendarWindow.impliedId
               elseif limit.kind == 'bucket' then
                 return '/1s'
               elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[127](limit.windowUs) or limit.rule) -- formatDuration
-            end
-          else
-            F[129] = function(limit, text) -- setIdentity
-              limit.text = text
-              limit.needsSameId = string.sub(text, 1, 1) == '~'
-              limit.countId = limit.needsSameId and string.sub(text, 2) or text
-              limit.rule = string.match(limit.countId, '[^=]*$')
-              limit.id = string.match(limit.countId, '^(.*)=') or F[128](limit) -- impliedId
+              return '/' .. (limit.windowUs and F[137](limit.windowUs) or limit.rule) -- formatDuration
             end
           end
-        elseif n <= 130 then
-          F[130] = function(rule, pattern) -- numbersIn
+        elseif n <= 139 then
+          F[139] = function(limit, text) -- setIdentity
+            limit.text = text
+            limit.needsSameId = string.sub(text, 1, 1) == '~'
+            limit.countId = limit.needsSameId and string.sub(text, 2) or text
+            limit.rule = string.match(limit.countId, '[^=]*$')
+            limit.id = string.match(limit.countId, '^(.*)=') or F[138](limit) -- impliedId
+          end
+        else
+          F[140] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -3889,61 +3978,61 @@ if nextKey or list and list[commandAt] then
             end
             return numbers[1] and numbers
           end
-        else
-          F[131] = function(rule) -- createKnownLimit
+        end
+      elseif n <= 142 then
+        if n <= 141 then
+          F[141] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[130]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[140]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
-        end
-      elseif n <= 133 then
-        if n <= 132 then
-          F[132] = function(rule) -- createUnknownLimit
+        else
+          F[142] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
-        else
-          F[133] = function(policy) -- Rules.nameLimits
-            if policy.limits[1].rule then return end
-            local nextText = string.gmatch(policy.rules, '[^;]+')
-            for _2, limit in ipairs(policy.limits) do
-              F[129](limit, nextText()) -- setIdentity
-            end
+        end
+      elseif n <= 143 then
+        F[143] = function(policy) -- Rules.nameLimits
+          if policy.limits[1].rule then return end
+          local nextText = string.gmatch(policy.rules, '[^;]+')
+          for _2, limit in ipairs(policy.limits) do
+            F[139](limit, nextText()) -- setIdentity
           end
         end
-      elseif n <= 134 then
-        F[134] = function(limit) -- familyOf
+      elseif n <= 144 then
+        F[144] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
             return limit.windowUs
-          elseif limit.kind == 'calendar-window' then return F[24](limit.rule) end -- CalendarWindow.impliedId
+          elseif limit.kind == 'calendar-window' then return F[25](limit.rule) end -- CalendarWindow.impliedId
           return limit.rule
         end
       else
-        F[135] = function(first, second) -- SameLimit.hasSameFamily
-          return F[134](first) == F[134](second) -- familyOf, familyOf
+        F[145] = function(first, second) -- SameLimit.hasSameFamily
+          return F[144](first) == F[144](second) -- familyOf, familyOf
         end
       end
-    elseif n <= 139 then
-      if n <= 137 then
-        if n <= 136 then
-          F[136] = function(first, second) -- SameLimit.hasSamePace
-            return F[135](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+    elseif n <= 149 then
+      if n <= 147 then
+        if n <= 146 then
+          F[146] = function(first, second) -- SameLimit.hasSamePace
+            return F[145](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
           end
         else
-          F[137] = function(limit) -- hasName
+          F[147] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         end
-      elseif n <= 138 then
-        F[138] = function(oldCounts, limits) -- countUses
+      elseif n <= 148 then
+        F[148] = function(oldCounts, limits) -- countUses
           local byId, byUnit = {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             byId[limit.id] = (byId[limit.id] or 0) + 1
@@ -3958,36 +4047,36 @@ if nextKey or list and list[commandAt] then
           return { byId = byId, byUnit = byUnit }
         end
       else
-        F[139] = function(old, new, uses) -- isSameLimit
+        F[149] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[137](old) and F[137](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[137](old) or F[137](new)) and F[136](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[147](old) and F[147](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[147](old) or F[147](new)) and F[146](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       end
-    elseif n <= 141 then
-      if n <= 140 then
-        F[140] = function(oldCounts, limit, uses) -- findSameCount
+    elseif n <= 151 then
+      if n <= 150 then
+        F[150] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[139](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[149](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       else
-        F[141] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[138](oldCounts, limits) -- countUses
+        F[151] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[148](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[140](oldCounts, limit, uses) -- findSameCount
-            if count and F[135](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[150](oldCounts, limit, uses) -- findSameCount
+            if count and F[145](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       end
-    elseif n <= 142 then
-      F[142] = function(parts) -- TakeOrCharge.run
+    elseif n <= 152 then
+      F[152] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -3998,8 +4087,8 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[112](key) end -- Metadata.storeChoice
-              F[59](key, part.cost) -- KeyState.charge
+              if key.policy.hasCounts then F[122](key) end -- Metadata.storeChoice
+              F[67](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -4010,11 +4099,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[78](parts) -- Answers.pushPeeks
+          F[88](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 143 then
-      F[143] = function(key, addition) -- Tallies.add
+    elseif n <= 153 then
+      F[153] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4032,17 +4121,17 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[144] = function(parts) -- Usage.run
+      F[154] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[79](key, 0, lastChoice) -- Answers.pushPrefix
+        F[89](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[54](key2) -- Holds.list
+          local holds = F[62](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4087,5 +4176,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script d685f61df025a52749bb11940e902ec624408c33 and "user_script:12", see line 12.
+-- If an error of Redis names the script 2abb2d20f8bc4cdaaf2dd621bd443635d2846a6c and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -3,7 +3,7 @@
 // shared store, such as Redis, or of a local one, such as memory.
 
 import type { Store } from "tidegate";
-import { type AnyStore, type RemoteStore, shareStore } from "tidegate/internal";
+import { type AnyStore, CountFeed, type RemoteStore, shareStore } from "tidegate/internal";
 import { unwrapStore } from "tidegate/internal/service";
 import { countRosters, type SharedStore } from "../../packages/tidegate/src/ports/shared-store.ts";
 import type { LocalStore, StoreProtocol } from "../../packages/tidegate/src/ports/store.ts";
@@ -28,6 +28,7 @@ export function asShared<T extends StandIn>(store: T): T & SharedTestStore {
     isCluster: "nodeOf" in store,
     restsWhenIdle: false,
     busyAnswers: 0,
+    counts: new CountFeed(),
     connecting() {},
     nodeOf: () => "",
   };

@@ -87,6 +87,7 @@ export interface CheckResult {
    * - "denials": no key within its limits is denied earlier than the coordination or `onStoreFailure` allows.
    * - "convergence": soon after a partition, gossip allows as much as the ideal again.
    * - "counts": after `churn`, all nodes count the allowed units.
+   * - "totals": after outages, the store counts the units that were served, except for requests that timed out.
    * - "fairness": nodes with equal traffic allow equal shares of it.
    * - "memory": idle nodes with gossip drop their keys.
    * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
@@ -96,6 +97,7 @@ export interface CheckResult {
     | "denials"
     | "convergence"
     | "counts"
+    | "totals"
     | "fairness"
     | "memory"
     | "answers";

@@ -144,6 +144,24 @@ export class KeyUnavailableError extends TidegateError {
   }
 }
 
+/** The errors of calls that the store has certainly not run. Copies of the library in a process share the symbol. */
+const NOT_RUN = Symbol.for("tidegate.notRun");
+
+/** Marks an error, which must belong only to calls that have changed nothing in the store. Returns the same error. */
+export function markNotRun<Failure>(error: Failure): Failure {
+  return Object.defineProperty(error, NOT_RUN, { value: true });
+}
+
+/** Like markNotRun(), for an error that calls which may have run can have too. */
+export function copyAsNotRun(error: TidegateError): TidegateError {
+  return markNotRun(unavailable(error.message, reasonOf(error), error.cause));
+}
+
+/** Whether a call that has failed with this error is certain to have changed nothing, unlike one that timed out. */
+export function wasNotRun(error: unknown): boolean {
+  return hasField(error, NOT_RUN) || error instanceof KeyUnavailableError;
+}
+
 /** An error with the code STORE_UNAVAILABLE. */
 interface StoreError extends TidegateError {
   /** The message without the name of the store. It is not enumerable, so that logs do not show the same text twice. */

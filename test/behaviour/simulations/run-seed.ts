@@ -5,6 +5,7 @@
 // accounted for.
 
 import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
+import { drawOutages } from "./draw-outages.ts";
 import { drawScenario } from "./draw-scenario.ts";
 import { unusualExcesses } from "./usual-excess.ts";
 
@@ -19,12 +20,25 @@ export interface Finding {
 
 /** One in so many seeds runs twice, to check that the simulation is deterministic. */
 const REPEAT_EVERY = 25;
+/** One in so many seeds has a second scenario, with outages under a quota. */
+const OUTAGES_EVERY = 2;
 /** How long a call may wait for a store that is busy. */
 const MAX_QUEUE_MS = 5_000;
 
 /** Runs the scenario of a seed. */
 export async function runSeed(seed: number): Promise<Finding> {
-  const scenario = drawScenario(seed);
+  const usual = await runScenario(seed, drawScenario(seed));
+  if (seed % OUTAGES_EVERY !== 0) return usual;
+
+  const outages = await runScenario(seed, drawOutages(seed));
+  return {
+    requests: usual.requests + outages.requests,
+    checks: [...usual.checks, ...outages.checks],
+    wrong: usual.wrong ?? outages.wrong,
+  };
+}
+
+async function runScenario(seed: number, scenario: Scenario): Promise<Finding> {
   const replay = `npm run explore -- simulations 1 ${seed}`;
   let report: Report;
   const wrong: string[] = [];

@@ -29,7 +29,13 @@ test("the seeds exercised every check", { tags: "release" }, () => {
       assert.ok(checks.has(`${coordination}, ${check}`), `${coordination} is judged by ${check}`);
     }
   }
-  for (const check of ["gossip, counts", "gossip, memory", "gossip, convergence"]) {
+  for (const check of [
+    "central, totals",
+    "hybrid, totals",
+    "gossip, counts",
+    "gossip, memory",
+    "gossip, convergence",
+  ]) {
     assert.ok(checks.has(check), check);
   }
 });

@@ -5,6 +5,7 @@
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
+import { addTo } from "../world/sums.ts";
 import {
   judgeCentral,
   judgeFallbacks,
@@ -34,6 +35,8 @@ export class BoundCheck {
   readonly #allowed: AllowedPart[] = [];
   /** The requests that nodes allowed by their own count, without the store. */
   readonly #fallbacks: AllowedPart[] = [];
+  /** By node and key, the number of requests that the store has decided. */
+  readonly #storeAnswers = new Map<string, number>();
   /** The units that `onStoreFailure` has allowed. */
   #degradedUnits = 0;
 
@@ -48,6 +51,7 @@ export class BoundCheck {
 
   answered(decided: DecidedRequest): void {
     const { allowed, source } = decided.decision;
+    if (source === "store") addTo(this.#storeAnswers, nameOfNodeAndKey(decided), 1);
     if (!allowed) return;
 
     switch (source) {
@@ -56,7 +60,7 @@ export class BoundCheck {
         break;
       case "fallback":
         this.#degradedUnits += decided.request.units;
-        this.#fallbacks.push(...this.#toAllowedParts(decided, countedByNode(decided)));
+        this.#fallbacks.push(...this.#toAllowedParts(decided, this.#countedByFallback(decided)));
         break;
       default: {
         const isLocal = this.#setup.configuration.coordination === "local";
@@ -83,6 +87,13 @@ export class BoundCheck {
         isOnCredit,
       };
     });
+  }
+
+  /** Each answer of the store replaces the node's count of that key, and so begins a new group. */
+  #countedByFallback(decided: DecidedRequest): Counting {
+    const { group, atUs } = countedByNode(decided);
+    const answers = this.#storeAnswers.get(nameOfNodeAndKey(decided)) ?? 0;
+    return { group: `${group}, after ${answers} answers`, atUs };
   }
 
   /** The cluster begins a new group when the store has lost its data. */
@@ -130,4 +141,8 @@ export class BoundCheck {
 function countedByNode({ node, generation }: DecidedRequest): Counting {
   const group = `node ${node.index}, generation ${generation}, clock step ${node.clockSteps}`;
   return { group, atUs: node.clockUs };
+}
+
+function nameOfNodeAndKey({ node, request }: DecidedRequest): string {
+  return `${node.index} ${request.key}`;
 }

@@ -5,11 +5,13 @@
 //   exact        the store's count: the limit must be full. Each of the others changes some fields of this one.
 //   ├ credit     plus the debt that nodes have not paid yet
 //   ├ gossip     by the node's clock, plus the margins of gossip-margins.ts
+//   ├ fallback   by the node's clock, which continues the store's count
 //   └ local      only the node's own requests, by its clock
-//     └ share    against the node's share of each limit
+//     └ share    against the node's share of each limit, less its part of the store's count
 
 import { type CompiledLimit, isBucket, partOfLimit } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
+import { sum } from "../world/sums.ts";
 import { type Attempt, isSameProcess, type Margin, sumUp } from "./attempts.ts";
 import { maxDebt } from "./credit-allowance.ts";
 import {
@@ -23,6 +25,8 @@ import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
 const CACHE_US = 1_000;
+/** A unit counts for two windows at most, and for one more if it has moved between a node and the store. */
+const MAX_WINDOWS = 3;
 
 /** A denial is justified if the counted requests, its cost and all margins together exceed one of the limits. */
 export interface DenialAllowance {
@@ -71,7 +75,7 @@ export function findAllowance(
   if (skewUs === undefined) return "not-judged";
   if (configuration.gossip) return gossipAllowance(context, skewUs);
   if (isFallback && policy.onStoreFailure === "share") return shareAllowance(context, skewUs);
-  return localAllowance(context, skewUs);
+  return isFallback ? fallbackAllowance(context, skewUs) : localAllowance(context, skewUs);
 }
 
 /** Whether a denial depends only on the key's requests under one set of limits. */
@@ -85,9 +89,8 @@ function dependsOnlyOnUsage({ policy, source }: Attempt, attempts: readonly Atte
 function exactAllowance({ setup, denial, attempts }: DenialContext): DenialAllowance {
   const { policy, source, node } = denial;
   const hardLimits = policy.limits.filter(({ soft }) => !soft);
-  // A fallback counts apart from the store, and "fail-open" counts nowhere.
-  const isOnSameCounter = (other: Attempt) =>
-    other.source !== "fail-open" && (other.source === "fallback") === (source === "fallback");
+  const counted = attempts.filter((other) => other.allowed && other.source !== "fail-open");
+  const handedBack = counted.filter((other) => other.source === "fallback");
 
   // A call that is recorded as timed out after the denial may have been charged before it.
   const late = sumUp(attempts, ({ lateUnits }) => lateUnits);
@@ -95,10 +98,37 @@ function exactAllowance({ setup, denial, attempts }: DenialContext): DenialAllow
 
   return {
     limits: hardLimits.map((limit) => limitInRegion(setup, limit, node)),
-    counted: attempts.filter((other) => other.allowed && isOnSameCounter(other)),
+    counted,
     skewUs: 0,
     ageUs: source === "cache" ? CACHE_US : 0,
-    margins: [lateCharges],
+    margins: [lateCharges, createMovedMargin(setup, handedBack)],
+  };
+}
+
+/**
+ * Units that move between a node and the store keep their window. But in a log they may count for up to one window
+ * longer, and so may they in a bucket that was divided into shares, or if the two clocks differ.
+ */
+function createMovedMargin({ scenario }: RunSetup, moved: readonly Attempt[]): Margin {
+  const units = sumUp(moved, ({ cost }) => cost);
+  const clocksDiffer =
+    scenario.clockSkewMs > 0 || scenario.faults.some(({ fault }) => fault === "clock-step");
+
+  return ({ atUs, policy }, limit) => {
+    const isDivided = isBucket(limit) && policy.onStoreFailure === "share";
+    const isInexact = limit.algorithm === "sliding-log" || isDivided || clocksDiffer;
+    return isInexact ? units.between(atUs - MAX_WINDOWS * limit.windowUs, atUs) : 0;
+  };
+}
+
+/** The node continues from the store's last answer, which may have the requests of all nodes. */
+function fallbackAllowance(context: DenialContext, skewUs: number): DenialAllowance {
+  const exact = exactAllowance(context);
+  const fromStore = exact.counted.filter(({ source }) => source !== "fallback");
+  return {
+    ...exact,
+    skewUs,
+    margins: [...exact.margins, createMovedMargin(context.setup, fromStore)],
   };
 }
 
@@ -137,11 +167,22 @@ function shareAllowance(context: DenialContext, skewUs: number): DenialAllowance
   // An unused share of 10 must allow even a cost of 30, so that cost is no excuse for a denial. A margin of -20 makes
   // it count as 10.
   const capCostAtShare: Margin = ({ cost }, share) => -Math.max(cost - share.limit, 0);
+
+  // The share starts with its part of the store's count, rounded up.
+  const exact = exactAllowance(context);
+  const allUnits = sumUp(exact.counted, ({ cost }) => cost);
+  const partOfStoreCount: Margin = (denied, share) => {
+    const inStore = allUnits.between(denied.atUs - MAX_WINDOWS * share.windowUs, denied.atUs);
+    const late = sum(exact.margins.map((marginOf) => marginOf(denied, share)));
+    return Math.ceil((inStore + late) / countSharing(setup, denial.node).min);
+  };
+
   return {
     ...local,
+    counted: local.counted.filter(({ source }) => source === "fallback"),
     limits: shares,
     ageUs: Math.max(...shares.map((share) => timeToRepayUs(share, largestCost))),
-    margins: [...local.margins, capCostAtShare],
+    margins: [...local.margins, capCostAtShare, partOfStoreCount],
   };
 }
 

@@ -92,6 +92,11 @@ export class SimulatedStore {
     return result;
   }
 
+  /** Returns a copy of a key's state on the primary. */
+  readState({ policy, key }: Part) {
+    return this.#primary.memory.keys.read(policy, key, this.time.nowUs);
+  }
+
   /** Registers a limiter for `ttlMs`, like `announce` of a `Store`. */
   announce(limiter: string, ttlMs: number, roster: string): RosterCounts {
     this.#turnover.announce(limiter, ttlMs, this.time.nowUs);

@@ -7,7 +7,15 @@
 // 3. `#respond` carries the results back, and the node's promises are settled.
 
 import { type Decision, TidegateError } from "tidegate";
-import type { Command, Outcome, Part, RemoteStore } from "tidegate/internal";
+import {
+  type Command,
+  CountFeed,
+  markNotRun,
+  type Outcome,
+  type Part,
+  partsOf,
+  type RemoteStore,
+} from "tidegate/internal";
 import type { Direction } from "./simulated-network.ts";
 import type { SimulatedStore } from "./simulated-store.ts";
 
@@ -30,9 +38,21 @@ export function connect(
   run: (callback: () => void) => void,
 ): ConnectedStore {
   const connection = new BatchingConnection(store, node, run);
-  const callScript = <T>(execute: () => T) => {
+  const counts = new CountFeed();
+  /** The response brings the states of the keys as they were after the operation. */
+  const callScript = <T>(parts: readonly Part[], execute: () => T) => {
     store.keyUpdates += 1;
-    return connection.call("script", execute);
+    let states: ReturnType<SimulatedStore["readState"]>[] = [];
+    const executeAndRead = () => {
+      const result = execute();
+      states = parts.map((part) => store.readState(part));
+      return result;
+    };
+    const publish = () => {
+      for (const [index, { policy, key }] of parts.entries())
+        counts.publish(policy, key, states[index]!);
+    };
+    return connection.call("script", executeAndRead, publish);
   };
 
   return {
@@ -41,12 +61,14 @@ export function connect(
     isCluster: false,
     restsWhenIdle: false,
     busyAnswers: 0,
+    counts,
     connecting: () => undefined,
     nodeOf: () => "",
     lastResponseSentUs: () => connection.lastResponseSentUs,
-    check: (part) => callScript(() => executeCheck(store, part)),
-    peek: (part) => callScript(() => fromStore(store.execute(({ memory }) => memory.peek(part)))),
-    run: (command) => callScript(() => executeCommand(store, command)),
+    check: (part) => callScript([part], () => executeCheck(store, part)),
+    peek: (part) =>
+      callScript([part], () => fromStore(store.execute(({ memory }) => memory.peek(part)))),
+    run: (command) => callScript(partsOf(command), () => executeCommand(store, command)),
     ping: () => connection.call("plain", () => {}),
     announce: (limiter, ttlMs, roster) =>
       connection.call("plain", () => store.announce(limiter, ttlMs, roster)),
@@ -82,7 +104,7 @@ type Delivery = () => void;
 interface BatchedOperation {
   /** Runs in the store. */
   readonly execute: () => Delivery;
-  readonly fail: () => void;
+  readonly fail: (error: Error) => void;
 }
 
 interface SentBatch {
@@ -110,7 +132,7 @@ class BatchingConnection {
    * @param kind "script" if Redis would need a Lua script for it.
    * @throws TidegateError STORE_UNAVAILABLE if the store rejects the call or does not respond in time.
    */
-  call<T>(kind: "script" | "plain", execute: () => T): Promise<T> {
+  call<T>(kind: "script" | "plain", execute: () => T, onResponse?: () => void): Promise<T> {
     const batch = this.#joinOrSendBatch();
     if (kind === "script") batch.needsScripts = true;
 
@@ -118,11 +140,12 @@ class BatchingConnection {
       batch.operations.push({
         execute() {
           const result = execute();
-          return () => resolve(result);
+          return () => {
+            onResponse?.();
+            resolve(result);
+          };
         },
-        fail() {
-          reject(new TidegateError("STORE_UNAVAILABLE", "the simulated store gave no answer"));
-        },
+        fail: reject,
       });
     });
   }
@@ -146,7 +169,7 @@ class BatchingConnection {
         else this.#execute(batch);
         break;
       case "store-refuses":
-        this.#respond(batch, () => failAll(batch));
+        this.#respond(batch, () => failAll(batch, markNotRun(createFailure())));
         break;
       case "store-hangs":
         this.#failAtTimeout(batch);
@@ -199,10 +222,16 @@ class BatchingConnection {
   }
 
   #failAtTimeout(batch: SentBatch): void {
-    this.#store.time.at(batch.sentUs + TIMEOUT_US, () => this.#run(() => failAll(batch)));
+    this.#store.time.at(batch.sentUs + TIMEOUT_US, () =>
+      this.#run(() => failAll(batch, createFailure())),
+    );
   }
 }
 
-function failAll({ operations }: SentBatch): void {
-  for (const { fail } of operations) fail();
+function createFailure(): Error {
+  return new TidegateError("STORE_UNAVAILABLE", "the simulated store gave no answer");
+}
+
+function failAll({ operations }: SentBatch, error: Error): void {
+  for (const { fail } of operations) fail(error);
 }

@@ -25,6 +25,19 @@ function WindowCount.charge(_limit, state, units)
   state[COUNT] = math.max(state[COUNT], capped)
 end
 
+-- The count stops at `maxCount`. Returns the units that were added.
+function WindowCount.takeUpTo(state, units, maxCount)
+  local added = math.max(math.min(units, maxCount - state[COUNT]), 0)
+  state[COUNT] = state[COUNT] + added
+  return added
+end
+
+-- Whether a span (stores/redis/lua/spans.lua) belongs to the window from `start` to `ends`, or to a later one. It comes
+-- from another clock, so its end need only be nearer to the window's end than to its start.
+function WindowCount.reachesWindow(span, start, ends)
+  return span.ends - start > ends - span.ends
+end
+
 -- Units that were taken in an earlier window have returned already.
 function WindowCount.give(_limit, state, units, takenAt)
   if takenAt >= state[START] then

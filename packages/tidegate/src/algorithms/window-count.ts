@@ -27,6 +27,13 @@ export function takeCount({ numbers, at }: State, units: number): void {
   numbers[at + COUNT]! += units;
 }
 
+/** Like takeCount(), but the count stops at `maxCount`. Returns the units that it has added. */
+export function takeCountUpTo(state: State, units: number, maxCount = MAX_COUNT): number {
+  const added = Math.max(Math.min(units, maxCount - countOf(state)), 0);
+  takeCount(state, added);
+  return added;
+}
+
 /** Gives back `units` taken at `takenAt`. If that was in an earlier window, they have returned already. */
 export function giveCount({ numbers, at }: State, units: number, takenAt: number): void {
   if (takenAt >= numbers[at + START]!) {

@@ -11,7 +11,7 @@ import type { KeyRequest } from "../limiter.ts";
 import { invalid, show } from "../options/problem.ts";
 import { readBlockMs } from "../policy/block-duration.ts";
 import { EXACT_KEY_WARNING, looksLikePattern } from "../policy/exact-key.ts";
-import type { CallPart, Command, Outcome, Part } from "../ports/store.ts";
+import type { CallPart, Command, Part } from "../ports/store.ts";
 import type { Warning } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 import { createKeyParts, type PartList } from "./requests/parts.ts";
@@ -75,7 +75,7 @@ export async function findPartsOfLastCharge(requested: PartList): Promise<PartLi
 export async function changeAllUnits(
   list: PartList,
   createCommand: (part: Part) => Command,
-): Promise<Outcome[]> {
+): Promise<void> {
   list.addOtherUnits(list.firstRequest);
   const change = async (part: CallPart) => part.store.run(createCommand(withoutCost(part)));
   const outcomes = await Promise.all(list.parts.map(change));
@@ -84,7 +84,6 @@ export async function changeAllUnits(
   if (!outcomes.every(({ done }) => done)) {
     throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
   }
-  return outcomes;
 }
 
 export function withoutCost({ policy, key }: Part): Part {

@@ -4,11 +4,10 @@
 // counts to the limits of each command. So a reset that leaves any count behind must use the limits of the key's last
 // charge, which may differ from those that the request names.
 
-import { TidegateError } from "../errors.ts";
 import type { KeyRequest, Limiter, ResetOptions } from "../limiter.ts";
 import { show } from "../options/problem.ts";
 import { requestError } from "../policy/request.ts";
-import type { CallPart, Outcome } from "../ports/store.ts";
+import type { CallPart, ResetCommand } from "../ports/store.ts";
 import { type CallContext, contextOf } from "./call-context.ts";
 import {
   changeAllUnits,
@@ -20,12 +19,13 @@ import { createKeyParts, type PartList } from "./requests/parts.ts";
 import type { Resolved } from "./requests/resolve-request.ts";
 import { readKey } from "./usage/read-key.ts";
 
-/** See Limiter.reset(). Returns the store's answer for each part that it has cleared. */
+/** See Limiter.reset(). */
 export async function reset(
   context: CallContext,
   request: KeyRequest,
   options: ResetOptions,
-): Promise<Outcome[]> {
+  { needsStore }: Pick<ResetCommand, "needsStore"> = {},
+): Promise<void> {
   const requested = createPartsToChange(context, request);
   const resolved = requested.firstRequest;
   validateResetOptions(resolved, options, resolved.entry.coordination);
@@ -34,14 +34,15 @@ export async function reset(
   if (limit !== undefined) {
     const { part, index } = await findLimit(requested, limit);
     const command = { kind: "reset", part: withoutCost(part), only: index, previous } as const;
-    return [await part.store.run(command)];
+    await part.store.run(command);
+    return;
   }
 
   // A reset usually leaves no count behind, so any limits will do. But unless `previous` is set, a calendar window may
   // keep last month's total, which must stay under the limits of its charge.
   const mayKeepPreviousTotal = hasCalendarWindow(resolved) && !previous;
   const list = mayKeepPreviousTotal ? await findPartsOfLastCharge(requested) : requested;
-  return changeAllUnits(list, (part) => ({ kind: "reset", part, previous }));
+  await changeAllUnits(list, (part) => ({ kind: "reset", part, previous, needsStore }));
 }
 
 function validateResetOptions(
@@ -87,16 +88,13 @@ async function findLimit(
 
 // The variants for the service.
 
-/** Like `limiter.reset`, for the service: rejects with STORE_UNAVAILABLE if only this node's fallback was cleared. */
-export async function resetInStore(
+/** Like `limiter.reset`, for the service: rejects with STORE_UNAVAILABLE in an outage, so that the operator knows. */
+export function resetInStore(
   limiter: Limiter,
   request: KeyRequest,
   options: ResetOptions = {},
 ): Promise<void> {
-  const outcomes = await reset(contextOf(limiter), request, options);
-  if (outcomes.some(({ decision }) => decision.source === "fallback")) {
-    throw new TidegateError("STORE_UNAVAILABLE", "the store did not confirm the reset");
-  }
+  return reset(contextOf(limiter), request, options, { needsStore: true });
 }
 
 /**

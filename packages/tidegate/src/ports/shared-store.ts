@@ -5,6 +5,7 @@ import type { Policy } from "../policy/policy.ts";
 import type { StoreDefaults } from "../policy/policy-options.ts";
 import type { ValidateLimits } from "../policy/policy-settings.ts";
 import type { SteadyClock } from "./clock.ts";
+import type { CountFeed } from "./count-feed.ts";
 import type { PolicyStore, StoreContext, StoreProtocol } from "./store.ts";
 import type { InternalTelemetry } from "./telemetry.ts";
 
@@ -63,6 +64,8 @@ export interface FreezeWatch {
 export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnection {
   /** Whether it has several servers. Each gets its own circuit breaker. */
   readonly isCluster: boolean;
+  /** Receives the state of each key that the store answers for, before the answer is delivered. */
+  readonly counts: CountFeed;
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**

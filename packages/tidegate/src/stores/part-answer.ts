@@ -83,7 +83,10 @@ function needsDetails(limits: readonly CompiledLimit[], answer: PartAnswer): boo
 
   return limits.some((_, index) => {
     if (waits[index] !== 0) return true;
-    return receipt !== undefined && receipt.marks[index] !== impliedMark(limits, state, index);
+    if (receipt === undefined) return false;
+
+    const gaveWholeCost = receipt.units[index] === receipt.cost;
+    return !gaveWholeCost || receipt.marks[index] !== impliedMark(limits, state, index);
   });
 }
 

@@ -2,7 +2,7 @@
 // behind a simulated network. With `cluster`, the first letter of a key names its node, and each node can fail alone.
 
 import { type Decision, TidegateError } from "tidegate";
-import { InMemory, type Policy } from "tidegate/internal";
+import { InMemory, markNotRun, type Part, type Policy } from "tidegate/internal";
 import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
 import type { ManualClock } from "./manual-clock.ts";
 
@@ -50,9 +50,8 @@ function createNetwork({
     calls.push(cluster ? `${kind}:${node}` : kind);
     const mode = modes.get(node) ?? defaultMode;
     return new Promise((resolve, reject) => {
-      const fail = () => {
-        reject(new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: test"));
-      };
+      const error = () => new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: test");
+      const fail = () => reject(error());
       const answer = () => {
         try {
           resolve(work());
@@ -62,7 +61,7 @@ function createNetwork({
       };
 
       if (mode === "up") schedule(answer);
-      else if (mode === "down") fail();
+      else if (mode === "down") reject(markNotRun(error()));
       else hung.push({ answer, fail });
     });
   }
@@ -93,6 +92,14 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
   });
   const nodeOf = (_policy: Policy, key: string) => nodeOfKey(key);
   const fromStore = (decision: Decision): Decision => ({ ...decision, source: "store" });
+  const publish = ({ policy, key }: Part) =>
+    store.counts.publish(policy, key, memory.keys.read(policy, key, memory.now()));
+  const decide = (operation: "check" | "peek", part: Part) =>
+    call(operation, nodeOfKey(part.key), () => {
+      const decision = memory[operation](part);
+      publish(part);
+      return fromStore(decision);
+    });
 
   const store: FaultyStore = asShared<StandIn & Controls>({
     calls,
@@ -105,12 +112,13 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
     thaw,
     lose,
     ...(cluster ? { nodeOf } : {}),
-    check: (part) => call("check", nodeOfKey(part.key), () => fromStore(memory.check(part))),
-    peek: (part) => call("peek", nodeOfKey(part.key), () => fromStore(memory.peek(part))),
+    check: (part) => decide("check", part),
+    peek: (part) => decide("peek", part),
     run(command) {
-      const { key } = "parts" in command ? command.parts[0]! : command.part;
-      return call(command.kind, nodeOfKey(key), () => {
+      const parts = "parts" in command ? command.parts : [command.part];
+      return call(command.kind, nodeOfKey(parts[0]!.key), () => {
         const outcome = memory.run(command);
+        parts.forEach(publish);
         return {
           ...outcome,
           decision: fromStore(outcome.decision),

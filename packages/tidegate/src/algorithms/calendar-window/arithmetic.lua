@@ -195,6 +195,20 @@ function CalendarWindow.define()
   }
 end
 
+-- Counts the units of a span in their window. If that has ended, `keepsPrevious` adds them to its total. Returns how
+-- many the current window has got.
+function CalendarWindow.chargeSpan(limit, state, span)
+  local start, ends = state[START], state[END]
+  if WindowCount.reachesWindow(span, start, ends) then
+    return WindowCount.takeUpTo(state, span.units, WindowCount.MAX_COUNT)
+  end
+
+  if limit.keepsPrevious and WindowCount.reachesWindow(span, start - (ends - start), start) then
+    state[PREVIOUS] = math.min(state[PREVIOUS] + span.units, WindowCount.MAX_COUNT)
+  end
+  return 0
+end
+
 -- Whether the numbers after END are all zeros, as in most states. To leave them out saves a check 2,000 instructions.
 function CalendarWindow.endsWithZeros(state)
   return state[PREVIOUS] == 0 and state[EARLIER] == 0

@@ -66,4 +66,17 @@ function FixedWindow.define()
   }
 end
 
+-- Counts the units of a span, unless their window has ended. Returns how many it has counted.
+function FixedWindow.chargeSpan(limit, state, span)
+  local opensWindow = limit.gridUs == 1 and state[COUNT] == 0 and span.ends > now
+  if opensWindow then
+    state[START] = math.min(span.ends - limit.windowUs, now)
+  end
+
+  if not WindowCount.reachesWindow(span, state[START], state[START] + limit.windowUs) then
+    return 0
+  end
+  return WindowCount.takeUpTo(state, span.units, WindowCount.MAX_COUNT)
+end
+
 return FixedWindow

@@ -8,8 +8,9 @@
 // window.
 
 import type { LimitBase } from "../limit-base.ts";
+import { reachesWindow, type Span } from "../span.ts";
 import type { State } from "../state/state.ts";
-import { waitCount } from "../window-count.ts";
+import { takeCountUpTo, waitCount } from "../window-count.ts";
 
 /** At most `limit` units in each window of `windowUs` microseconds. */
 export interface FixedWindowLimit extends LimitBase {
@@ -51,6 +52,16 @@ export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }
   if (numbers[at + COUNT] === 0 || isFarAhead) {
     numbers[at + START] = startFixedWindow(limit, now);
   }
+}
+
+/** Counts the units of a span, unless their window has ended. Returns how many it has counted. */
+export function chargeSpanFixedWindow(limit: FixedWindowLimit, state: State, span: Span): number {
+  const { numbers, at, now } = state;
+  const opensWindow = startsOnRequest(limit) && numbers[at + COUNT] === 0 && span.until > now;
+  if (opensWindow) numbers[at + START] = Math.min(span.until - limit.windowUs, now);
+
+  const start = numbers[at + START]!;
+  return reachesWindow(span, start, start + limit.windowUs) ? takeCountUpTo(state, span.units) : 0;
 }
 
 /** Returns the start of the window that a request at `now` opens. */

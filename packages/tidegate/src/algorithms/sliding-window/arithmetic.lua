@@ -135,6 +135,26 @@ function SlidingWindow.define()
   }
 end
 
+-- Adds the units of a span to their window. Returns how many the current one has got.
+-- Unless it `takesDebt`, the count stops where it would keep the key waiting for longer than a window.
+function SlidingWindow.chargeSpan(limit, state, span, takesDebt)
+  local ends = state[START] + limit.windowUs
+  if not WindowCount.reachesWindow(span, ends, ends + limit.windowUs) then
+    if WindowCount.reachesWindow(span, state[START], ends) then
+      state[PREVIOUS] = math.min(state[PREVIOUS] + span.units, WindowCount.MAX_COUNT)
+    end
+    return 0
+  end
+
+  local maxCount = WindowCount.MAX_COUNT
+  if not takesDebt then
+    -- A window from now, this count weighs as much as the previous one does now. It must then leave room for one unit.
+    local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
+    maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
+  end
+  return WindowCount.takeUpTo(state, span.units, maxCount)
+end
+
 -- The next two convert a count from and to a sliding log, after a change of limits.
 
 -- Returns the start and the units of the window that was written last.

@@ -16,8 +16,9 @@
 // Source: Cloudflare, "How we built rate limiting capable of scaling to millions of domains" (2017).
 
 import type { LimitBase } from "../limit-base.ts";
+import { reachesWindow, type Span } from "../span.ts";
 import type { State } from "../state/state.ts";
-import { MAX_COUNT } from "../window-count.ts";
+import { MAX_COUNT, takeCountUpTo } from "../window-count.ts";
 
 /** At most `limit` units in `windowUs` microseconds. The previous window counts in proportion to its overlap. */
 export interface SlidingWindowLimit extends LimitBase {
@@ -156,6 +157,39 @@ export function previousCountOf({ numbers, at }: State): number {
 /** Adds units to the previous window. */
 export function chargePrevious(state: State, units: number): void {
   state.numbers[state.at + PREVIOUS] = Math.min(previousCountOf(state) + units, MAX_COUNT);
+}
+
+/** The units of a window have faded by the end of the next one. */
+export function spansOfSlidingWindow(limit: SlidingWindowLimit, { numbers, at }: State): Span[] {
+  const end = numbers[at + START]! + limit.windowUs;
+  return [
+    { units: numbers[at + PREVIOUS]!, until: end },
+    { units: numbers[at + COUNT]!, until: end + limit.windowUs },
+  ];
+}
+
+/**
+ * Adds the units of a span to their window. Returns how many the current one has got.
+ * @param takesDebt if false, the count stops where it would keep the key waiting for longer than a window.
+ */
+export function chargeSpanSlidingWindow(
+  limit: SlidingWindowLimit,
+  state: State,
+  span: Span,
+  takesDebt: boolean,
+): number {
+  const { windowUs } = limit;
+  const end = state.numbers[state.at + START]! + windowUs;
+  if (!reachesWindow(span, end, end + windowUs)) {
+    if (reachesWindow(span, end - windowUs, end)) chargePrevious(state, span.units);
+    return 0;
+  }
+  if (takesDebt) return takeCountUpTo(state, span.units);
+
+  // A window from now, this count weighs as much as the previous one does now. It must then leave room for one unit.
+  const fadesInTime = Math.floor(((limit.limit - 1) * windowUs) / (end - state.now));
+  const maxCount = Math.min(Math.max(fadesInTime, limit.limit), MAX_COUNT);
+  return takeCountUpTo(state, span.units, maxCount);
 }
 
 /**

@@ -11,12 +11,13 @@
 // A `keyState` has the numbers of all limits of a key. A soft limit flags an excess instead of denying it.
 
 import { advance, type CompiledLimit, charge, give, markOf, take } from "../dispatch.ts";
+import { chargeSpans, type KeySpans } from "../spans.ts";
 import { fullAtOf } from "../token-bucket/bucket-state.ts";
 import { refundAtPosition, refundIfLastInQueue, refundLastUnits } from "./bucket-refunds.ts";
 import type { EntryLog } from "./entry-log.ts";
 import { unitsToTake } from "./key-state.ts";
 import { type Refunds, recordTake } from "./refunds.ts";
-import { type State, stateOfLimit } from "./state.ts";
+import { mapLimits, type State, stateOfLimit } from "./state.ts";
 
 /** The units that a request took from each limit, so that exactly these can be given back. */
 export interface Receipt {
@@ -58,6 +59,22 @@ export function takeFrom(
     units[index] = taken;
     marks[index] = issueMark(limit, state, refunds?.[index]);
   }
+  return { cost, units, marks };
+}
+
+/** Like takeFrom(), for units that were served earlier. Each limit takes those that still count, even beyond it. */
+export function takeSpansFrom(
+  limits: readonly CompiledLimit[],
+  keyState: State,
+  { cost, spans }: { readonly cost: number; readonly spans: KeySpans },
+  refunds?: readonly Refunds[],
+): Receipt {
+  const units = mapLimits(limits, keyState, (limit, state) =>
+    chargeSpans(limit, state, spans[state.index]!),
+  );
+  const marks = mapLimits(limits, keyState, (limit, state) =>
+    issueMark(limit, state, refunds?.[state.index]),
+  );
   return { cost, units, marks };
 }
 

@@ -271,6 +271,20 @@ function TokenBucket.waitForSlot(limit, state, cost)
   return math.max(delayUs - leadUs, 0)
 end
 
+-- Takes the units of a span that have not returned yet. Returns how many it has taken.
+-- Unless it `takesDebt`, it stops when the bucket is empty.
+function TokenBucket.chargeSpan(limit, state, span, takesDebt)
+  local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
+  local before = consumedOfBucket(limit, state)
+  local units = math.ceil(level)
+  charge(limit, state, takesDebt and units or math.min(units, limit.capacity - before))
+
+  -- If the fraction were rounded up, a bucket of one unit would start its whole wait again.
+  local taken = consumedOfBucket(limit, state) - before
+  state[FULL_AT] = state[FULL_AT] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
+  return taken
+end
+
 -- The next two convert a count to another rate or capacity.
 
 -- Returns the units in use, with the fraction of a partly refilled one. The state need not be advanced.

@@ -14,12 +14,19 @@ import type { Outcome, Part } from "../../ports/store.ts";
 import { reportCrossed } from "../../ports/telemetry.ts";
 import type { Circuit } from "./breaker/circuit.ts";
 import { throwUnavailable } from "./fallback/failure-answers.ts";
+import type { Doubt } from "./fallback/fallback.ts";
 import type { GuardContext } from "./guard-context.ts";
 import { HEAVY, LIGHT, type QueuedKind } from "./queue/call-queue.ts";
 
 interface Payment extends Part {
   /** Whether the store charges the cost even beyond the limit. */
   readonly chargeDenied: boolean;
+}
+
+interface Report {
+  readonly part: Part;
+  /** If the store turns out to have missed the report, the fallback hands its units back later. */
+  readonly doubt: Doubt;
 }
 
 export class BackgroundCharges {
@@ -36,19 +43,25 @@ export class BackgroundCharges {
     fallback: throwUnavailable,
   };
 
-  readonly #reports: QueuedKind<Part, Outcome> = {
-    nameOf: nameOfPart,
+  readonly #reports: QueuedKind<Report, Outcome> = {
+    nameOf: ({ part }) => nameOfPart(part),
     purposeOf: () => "charge",
-    send: (part) => {
+    send: ({ part }) => {
       // In shadow mode, no denial stops a flood, so its debt would only grow.
       const chargeDenied = !part.policy.shadow;
       return this.#context.store.run({ kind: "take", parts: [part], chargeDenied });
     },
-    arrived: (part, { decision }, sentAt) => {
-      this.#recordAnswer(part, decision, sentAt);
-      reportCrossed(this.#context.telemetry, decision);
+    arrived: ({ part, doubt }, outcome, sentAt) => {
+      this.#context.fallback.resolve(doubt, "counted");
+      this.#recordAnswer(part, outcome.decision, sentAt);
+      reportCrossed(this.#context.telemetry, outcome.decision);
     },
-    fallback: throwUnavailable,
+    fallback: ({ doubt }, error, mayRun) => {
+      if (!mayRun) this.#context.fallback.resolve(doubt, "not run");
+      throw error;
+    },
+    late: ({ doubt }) => this.#context.fallback.resolve(doubt, "counted"),
+    neverRan: ({ doubt }) => this.#context.fallback.resolve(doubt, "not run"),
   };
 
   readonly #rechecks: QueuedKind<Part, Decision> = {
@@ -68,9 +81,20 @@ export class BackgroundCharges {
     return channel.sendInBackground(this.#payments, payment, LIGHT);
   }
 
-  /** Charges a request even beyond its limit. The store's denial then lasts until that debt is repaid. */
-  report(part: Part, { channel }: Circuit): void {
-    channel.sendInBackground(this.#reports, part, HEAVY).catch(ignoreFailure);
+  /**
+   * Charges a request even beyond its limit. The store's denial then lasts until that debt is repaid. If the key's
+   * server is down altogether, the request joins the backlog of the outage.
+   */
+  report(part: Part, { channel, isUnreachable }: Circuit): void {
+    const { fallback } = this.#context;
+    if (isUnreachable) {
+      fallback.owe(part);
+      return;
+    }
+
+    const doubt: Doubt = [];
+    fallback.owe(part, doubt);
+    channel.sendInBackground(this.#reports, { part, doubt }, HEAVY).catch(ignoreFailure);
   }
 
   /** Asks now and then whether a key's cached denial still holds, since another node may have reset the key. */

@@ -8,6 +8,7 @@ import type { Timer } from "../../ports/timer.ts";
 import type { Circuits } from "./breaker/circuits.ts";
 import type { DenialCache } from "./denial-cache.ts";
 import type { FailureAnswers } from "./fallback/failure-answers.ts";
+import type { Fallback } from "./fallback/fallback.ts";
 import type { DividedPolicies } from "./nodes/divided-policies.ts";
 
 export interface GuardContext {
@@ -17,7 +18,9 @@ export interface GuardContext {
   readonly circuits: Circuits;
   /** The store's recent denials, which this node may repeat without asking again. */
   readonly denials: DenialCache;
-  /** Decides by the policy's `onStoreFailure` if the store does not answer. */
+  /** Decides if the store does not answer, and hands its changes back afterwards. */
+  readonly fallback: Fallback;
+  /** The part of the fallback that changes only this node's memory. */
   readonly answers: FailureAnswers;
   /** Counts the nodes among which a limit is divided. */
   readonly nodes: DividedPolicies;

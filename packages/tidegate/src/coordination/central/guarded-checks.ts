@@ -8,6 +8,7 @@ import { nameOfPart } from "../../ports/parts.ts";
 import type { Operation, Part } from "../../ports/store.ts";
 import type { Circuit } from "./breaker/circuit.ts";
 import type { DenialAge } from "./denial-cache.ts";
+import type { Doubt } from "./fallback/fallback.ts";
 import { reportLateCharge } from "./fallback/late-takes.ts";
 import { shedOutcome } from "./fallback/uncounted-outcomes.ts";
 import type { GuardContext } from "./guard-context.ts";
@@ -21,6 +22,8 @@ interface RoutedCheck {
   readonly operation: Operation;
   readonly part: Part;
   readonly circuit: Circuit;
+  /** Set if the fallback has answered although the store may run the check. */
+  doubt?: Doubt;
 }
 
 export class GuardedChecks {
@@ -33,9 +36,12 @@ export class GuardedChecks {
     answerFromMemory: (check) => this.#decideFromMemory(check),
     send: ({ operation, part }) => this.#context.store[operation](part),
     arrived: (check, decision, sentAt) => this.#recordAnswer(check, decision, sentAt),
-    fallback: (check, error) =>
-      error === OVERLOADED ? this.#decideInOverload(check) : this.#decideInOutage(check),
+    fallback: (check, error, mayRun) => {
+      if (mayRun) check.doubt = [];
+      return error === OVERLOADED ? this.#decideInOverload(check) : this.#decideInOutage(check);
+    },
     late: (check, decision, sentAt) => this.#recordLateAnswer(check, decision, sentAt),
+    neverRan: ({ doubt }) => this.#context.fallback.resolve(doubt, "not run"),
   };
 
   constructor(context: GuardContext) {
@@ -48,6 +54,9 @@ export class GuardedChecks {
 
     const decision = this.#decideFromMemory(check);
     if (decision !== undefined) return decision;
+
+    const { fallback } = this.#context;
+    if (fallback.hasBacklog) fallback.sendAhead([part]);
 
     const weight = part.policy.plain ? LIGHT : HEAVY;
     return check.circuit.channel.send(this.#queuedKind, check, weight, part.maxQueueMs);
@@ -70,9 +79,9 @@ export class GuardedChecks {
   }
 
   /** A peek must return the same as a check, so it uses the cache here too. */
-  #decideInOutage({ operation, part, circuit }: RoutedCheck): Decision {
+  #decideInOutage({ operation, part, circuit, doubt }: RoutedCheck): Decision {
     const denial = this.#findDenial(part, "any age");
-    return denial ?? this.#context.answers.decide(operation, part, circuit.untilProbeMs);
+    return denial ?? this.#context.fallback.decide(operation, part, circuit.untilProbeMs, doubt);
   }
 
   /** The check is denied in any case, but a cached denial has the true time to retry. */
@@ -103,8 +112,13 @@ export class GuardedChecks {
   }
 
   /** The caller already has the fallback's answer, but the store may have charged the key. */
-  #recordLateAnswer({ operation, part }: RoutedCheck, decision: Decision, sentAt: number): void {
-    const { answers, denials } = this.#context;
+  #recordLateAnswer(
+    { operation, part, doubt }: RoutedCheck,
+    decision: Decision,
+    sentAt: number,
+  ): void {
+    const { answers, denials, fallback } = this.#context;
+    fallback.resolve(doubt, decision.allowed ? "counted" : "denied");
     answers.observe(part.policy, part.key, decision, sentAt);
     denials.dropIfRefuted(part, decision, sentAt);
 

@@ -11,6 +11,7 @@ import { mayBeRecorded, nameOfSmallest } from "../../ports/parts.ts";
 import type { Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import type { Circuit } from "./breaker/circuit.ts";
 import type { DenialAge } from "./denial-cache.ts";
+import type { Doubt } from "./fallback/fallback.ts";
 import { type TakeContext, TrackedTake } from "./fallback/late-takes.ts";
 import { SettlementRetries } from "./fallback/settlement-retries.ts";
 import { shedOutcome, uncountedOutcome } from "./fallback/uncounted-outcomes.ts";
@@ -27,13 +28,20 @@ export class GuardedTakes {
     nameOf: ({ take }) => nameInQueue(take),
     purposeOf: ({ take }) => (take.chargeDenied ? "charge" : "check"),
     answerFromMemory: ({ take, circuit }) => this.#decideFromMemory(take, circuit),
-    send: (tracked) => tracked.send(),
+    send: ({ take }) => this.#context.store.run(take),
     arrived: ({ take }, outcome, sentAt) => this.#recordAnswer(take, outcome, sentAt),
-    fallback: (tracked, error) => this.#giveUp(tracked, error),
+    fallback: (tracked, error, mayRun) => this.#giveUp(tracked, error, mayRun),
     late: (tracked, outcome, sentAt) => {
       this.#liftBlocks(tracked.take, outcome, sentAt);
       this.#dropRefutedDenials(tracked.take, outcome, sentAt);
       tracked.receiveLateAnswer(outcome);
+
+      const isCounted = outcome.decision.allowed || tracked.take.chargeDenied;
+      this.#context.fallback.resolve(tracked.doubt, isCounted ? "counted" : "denied");
+    },
+    neverRan: (tracked) => {
+      tracked.receiveLateRefusal();
+      this.#context.fallback.resolve(tracked.doubt, "not run");
     },
   };
 
@@ -47,6 +55,9 @@ export class GuardedTakes {
     const circuit = this.#context.circuits.routeParts(take.parts);
     const outcome = this.#decideFromMemory(take, circuit);
     if (outcome !== undefined) return outcome;
+
+    const { fallback } = this.#context;
+    if (fallback.hasBacklog) fallback.sendAhead(take.parts);
 
     const tracked = new TrackedTake(take, circuit, this.#takeContext);
     const weight = HEAVY * take.parts.length;
@@ -65,8 +76,10 @@ export class GuardedTakes {
   }
 
   takeWithoutStore(parts: readonly Part[]): Outcome {
-    const circuit = this.#context.circuits.routeParts(parts);
-    return this.#decideInOutage({ kind: "take", parts }, circuit);
+    const { circuits, fallback } = this.#context;
+    const take = { kind: "take", parts } as const;
+    const { untilProbeMs } = circuits.routeParts(parts);
+    return this.#findDenial(take, "any age") ?? fallback.takeInMemory(take, untilProbeMs);
   }
 
   /** Stops the attempts to end unanswered reservations. */
@@ -80,10 +93,12 @@ export class GuardedTakes {
     return circuit.isOpen ? this.#decideInOutage(take, circuit) : this.#findFreshDenial(take);
   }
 
-  #decideInOutage(take: TakeCommand, circuit: Circuit): Outcome {
-    return (
-      this.#findDenial(take, "any age") ?? this.#context.answers.take(take, circuit.untilProbeMs)
-    );
+  #decideInOutage(take: TakeCommand, circuit: Circuit, doubt?: Doubt): Outcome {
+    const denial = this.#findDenial(take, "any age");
+    if (denial !== undefined && !take.chargeDenied) return denial;
+
+    const outcome = this.#context.fallback.take(take, circuit.untilProbeMs, doubt);
+    return denial ?? outcome;
   }
 
   /** The take is denied in any case, but a cached denial has the true time to retry. */
@@ -150,10 +165,14 @@ export class GuardedTakes {
     }
   }
 
-  #giveUp(tracked: TrackedTake, error: Error): Outcome {
-    const { take, circuit } = tracked;
+  #giveUp(tracked: TrackedTake, error: Error, mayRun: boolean): Outcome {
+    if (mayRun) tracked.doubt = [];
+
+    const { take, circuit, doubt } = tracked;
     const outcome =
-      error === OVERLOADED ? this.#decideInOverload(take) : this.#decideInOutage(take, circuit);
+      error === OVERLOADED
+        ? this.#decideInOverload(take)
+        : this.#decideInOutage(take, circuit, doubt);
 
     tracked.giveUp(outcome);
     return outcome;

@@ -40,10 +40,8 @@ export class SlowStoreFallback {
     for (const [index, part] of parts.entries()) {
       // In a Cluster, the server of another part may be down altogether.
       const circuit = store.route(part);
-      if (circuit.isUnreachable) continue;
-
       if (outcome.decisions[index]?.source === "cache") {
-        store.background.recheckIfDue(part, circuit);
+        if (!circuit.isUnreachable) store.background.recheckIfDue(part, circuit);
       } else if (outcome.decision.allowed && part.cost > 0) {
         this.#chargeInBackground(part, circuit);
       }
@@ -52,7 +50,7 @@ export class SlowStoreFallback {
   }
 
   #chargeInBackground(part: Part, circuit: Circuit): void {
-    const isDebt = this.#tryAddDebt(part);
+    const isDebt = !circuit.isUnreachable && this.#tryAddDebt(part);
     if (!isDebt) this.#context.store.background.report(part, circuit);
   }
 

@@ -10,11 +10,12 @@ import { groupBy } from "../../platform/es2024.ts";
 import { fnv1a } from "../../platform/fnv1a.ts";
 import { messageOf } from "../../platform/message-of.ts";
 import type { Policy } from "../../policy/policy.ts";
+import { CountFeed } from "../../ports/count-feed.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import { microtaskScheduler } from "../../runtime/system.ts";
-import { type RowCall, type RowResult, toRowCall } from "../rows/row-calls.ts";
+import { publishStates, type RowCall, type RowResult, toRowCall } from "../rows/row-calls.ts";
 import { readWire, writeWire } from "./object-wire.ts";
 
 /** Sends a body to the object with this name, and returns the body of its response. */
@@ -44,6 +45,7 @@ export class DurableObjectStore implements RemoteStore {
   readonly isCluster = true;
   readonly restsWhenIdle = false;
   readonly busyAnswers = 0;
+  readonly counts = new CountFeed();
   readonly #objectCount: number;
   readonly #send: SendToObject;
   /** The batches that have not been sent yet, by the name of their object. */
@@ -106,6 +108,7 @@ export class DurableObjectStore implements RemoteStore {
 
     const results = await batch.results;
     const result = results[index]!;
+    publishStates(call, result, this.counts);
     if ("error" in result) throw result.error;
     return result.value as Value;
   }

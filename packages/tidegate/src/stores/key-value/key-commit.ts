@@ -6,8 +6,9 @@
 //
 // A guess may replace the first read. Calls that arrive during a read join the batch.
 
-import { OVERLOADED } from "../../errors.ts";
+import { copyAsNotRun, isUnavailable, OVERLOADED } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
+import type { CountFeed } from "../../ports/count-feed.ts";
 import { RowBatch } from "../rows/row-batch.ts";
 import {
   answerCall,
@@ -39,6 +40,7 @@ export interface CommitContext {
   readonly waits: CallWaits;
   readonly warnings: StoreWarnings;
   readonly maxValueBytes: number;
+  readonly counts: CountFeed;
 }
 
 /** The result of running the batch on one entry. It has no `write` if the calls have changed nothing. */
@@ -63,6 +65,8 @@ export class KeyCommit {
   readonly #queue: KeyQueue;
   readonly #records: MovedRecords;
   #batch: WaitingCall[] = [];
+  /** The calls of the last write, until it is certain that the database lacks it. */
+  #unconfirmed: readonly WaitingCall[] = [];
   /** The last write that the database has refused. It may have arrived all the same; see write-stamps.ts. */
   #refused: (Required<Plan> & { readonly expected: Entry | undefined }) | undefined;
 
@@ -77,7 +81,7 @@ export class KeyCommit {
    * because an error goes to the calls of the batch.
    */
   async run(): Promise<boolean> {
-    const { waits } = this.#context;
+    const { waits, counts } = this.#context;
     const isTooLateToStart = (waiting: WaitingCall) =>
       waits.usedShare(waiting) > LATEST_START_SHARE;
     this.#batch = rejectWhere(this.#queue.fillBatch([]), isTooLateToStart);
@@ -85,13 +89,16 @@ export class KeyCommit {
 
     try {
       const results = (await this.#commitOnGuess()) ?? (await this.#commitOnRead());
-      for (const [index, queued] of this.#batch.entries()) answerCall(queued, results[index]!);
+      for (const [index, queued] of this.#batch.entries())
+        answerCall(queued, results[index]!, counts);
       return true;
     } catch (error) {
-      for (const { reject } of this.#batch) reject(error);
+      const notRun = isUnavailable(error) ? copyAsNotRun(error) : error;
+      for (const queued of this.#batch)
+        queued.reject(this.#unconfirmed.includes(queued) ? error : notRun);
       // If the key hangs while others are busy, calls that were handed back would return until their deadline.
       const hasTimedOut = (waiting: WaitingCall) => waits.usedShare(waiting) > 1;
-      this.#queue.putBack(rejectWhere(this.#queue.takeAll(), hasTimedOut, error));
+      this.#queue.putBack(rejectWhere(this.#queue.takeAll(), hasTimedOut, notRun));
       return false;
     }
   }
@@ -128,6 +135,7 @@ export class KeyCommit {
       this.#refused = undefined;
       if (refused !== undefined) {
         if (decodeValue(entry?.value).stamps.includes(refused.write.stamp)) return refused.results;
+        this.#unconfirmed = [];
 
         if (entry?.value === refused.expected?.value) contention.recordUnexplainedRefusal();
         else contention.recordWait(startedAt);
@@ -158,6 +166,7 @@ export class KeyCommit {
     const { key } = this.#queue;
     const { value, ttlSeconds } = plan.write;
 
+    this.#unconfirmed = [...this.#batch];
     const written = await this.#step(database.compareAndSet(key, { expected, value, ttlSeconds }));
     if (written === false) {
       this.#refused = { ...plan, expected };

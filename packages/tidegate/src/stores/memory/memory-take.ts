@@ -10,13 +10,14 @@
 
 import { peek } from "../../algorithms/decide.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
+import { type KeySpans, shiftSpans } from "../../algorithms/spans.ts";
 import { latestStart } from "../../algorithms/state/holds.ts";
 import { blockedFor } from "../../algorithms/state/metadata.ts";
-import { takeFrom } from "../../algorithms/state/receipts.ts";
+import { takeFrom, takeSpansFrom } from "../../algorithms/state/receipts.ts";
 import { stateOfLimit } from "../../algorithms/state/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
-import type { Part, TakeCommand, TakeWaiter } from "../../ports/store.ts";
+import type { Part, ServedUnits, TakeCommand, TakeWaiter } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import type { KeySteps } from "./key-steps.ts";
 import { affectsSiblings, shareDenials } from "./sibling-parts.ts";
@@ -36,6 +37,9 @@ export interface TakeAnswer extends PartAnswer {
   readonly waits: number[];
   blockedUs: number;
 
+  // From acceptServed()
+  spans?: KeySpans;
+
   // From applyVerdict()
   receipt: PartAnswer["receipt"];
   holdsPermit: boolean;
@@ -49,7 +53,9 @@ type Verdict = "allowed" | "denied";
 export function takeParts(steps: KeySteps, command: TakeCommand, now: number): TakeAnswer[] {
   const { parts } = command;
   const answers = locateKeys(steps, parts, now);
-  const verdict = decideParts(steps, command, answers, now);
+  const verdict = command.served
+    ? acceptServed(command.served, answers, now)
+    : decideParts(steps, command, answers, now);
   for (const answer of answers) {
     applyVerdict(steps, command, answer, verdict);
   }
@@ -79,6 +85,15 @@ function locateKeys(steps: KeySteps, parts: readonly Part[], now: number): TakeA
     });
   }
   return answers;
+}
+
+/** Units that a node has served already need no decision. This only moves their spans to the store's clock. */
+function acceptServed(served: ServedUnits, answers: readonly TakeAnswer[], now: number): Verdict {
+  for (const [index, answer] of answers.entries()) {
+    answer.waits.fill(0);
+    answer.spans = served.spans[index]!.map((spans) => shiftSpans(spans, now - served.now));
+  }
+  return "allowed";
 }
 
 /** Fills in the wait of each part, and returns the verdict on the take. It may block keys, but charges nothing. */
@@ -168,7 +183,7 @@ function updateWaiter(
 /** Charges the cost of a part, and fills in its receipt, with which the units can be given back. */
 function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now: number): void {
   const { permit = "", freshPermit, receiptUs = 0, record } = command;
-  const { part, location, state } = answer;
+  const { part, location, state, spans } = answer;
   const { policy, key, cost } = part;
   const refunds = receiptUs > 0 ? steps.ledgers.keepRefunds(part, receiptUs, now) : undefined;
 
@@ -182,7 +197,9 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
 
   steps.reportCharge(policy, key, cost);
   if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice);
-  answer.receipt = takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
+  answer.receipt = spans
+    ? takeSpansFrom(policy.limits, state, { cost, spans }, refunds)
+    : takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
 
   const isReservation = record?.holds && cost > 0 && !hasOnlyPermits(policy);
   if (isReservation) {

@@ -105,7 +105,7 @@ function hasPreviousTotal(limit: CompiledLimit, state: State): boolean {
   return limit.keepsPrevious ? keptForPrevious(limit, state) > 0 : false;
 }
 
-function clearEverything(limit: CompiledLimit, state: State): void {
+export function clearEverything(limit: CompiledLimit, state: State): void {
   state.numbers.fill(0, state.at, state.at + limit.width);
   if (state.entries) state.entries[state.index] = createEntries(limit);
 }

@@ -7,9 +7,10 @@
 //
 // A batch is in flight from #sendNow() or #sendWhenConnected() until #call() has answered it or #fail() rejected it.
 
-import { isBug, OVERLOADED, POSTPONED, reasonOf } from "../../errors.ts";
+import { copyAsNotRun, isBug, OVERLOADED, POSTPONED, reasonOf } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { CountFeed } from "../../ports/count-feed.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { isClientFull, storeUnavailable } from "./faults.ts";
@@ -52,6 +53,7 @@ interface RedisAccess {
   readonly calls: ScriptCalls;
   readonly shards: Shards;
   readonly readiness: Readiness;
+  readonly counts: CountFeed;
 }
 
 /** Names the keys that may share a batch, such as a slot of a Cluster. Without shards, it is `undefined` for all. */
@@ -174,7 +176,7 @@ export class BatchSender {
     } else {
       connecting.then(
         () => this.#call(batch, tick, clock.now()),
-        (error) => this.#fail(batch, error),
+        (error) => this.#failUnsent(batch, error),
       );
     }
   }
@@ -193,7 +195,7 @@ export class BatchSender {
       if (hasCurrentGrouping) {
         const reply = await calls.sendBatch(batch, askedAtUs, tick);
         shards.refresh(askedAtUs);
-        batch.resolve(reply);
+        batch.resolve(reply, this.#redis.counts);
       } else {
         this.#regroup(batch);
       }
@@ -215,6 +217,11 @@ export class BatchSender {
   #fail(batch: ScriptBatch, error: unknown): void {
     batch.reject(isBug(error) ? error : storeUnavailable(error, this.#redis.commands.cluster));
     this.#inFlight.endCall(batch.size);
+  }
+
+  #failUnsent(batch: ScriptBatch, error: unknown): void {
+    const { cluster } = this.#redis.commands;
+    this.#fail(batch, isBug(error) ? error : copyAsNotRun(storeUnavailable(error, cluster)));
   }
 
   /** The batch was collected before the shards were found, so it may mix servers. Sorts its commands into new ones. */

@@ -1,6 +1,6 @@
 // Interprets the errors of Redis and its clients, which differ only in their text, and adds a remedy if there is one.
 
-import { TidegateError, unavailable } from "../../errors.ts";
+import { markNotRun, TidegateError, unavailable, wasNotRun } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
 import { asRecord } from "../../platform/untyped.ts";
 
@@ -12,7 +12,23 @@ export function storeUnavailable(cause: unknown, cluster: boolean): TidegateErro
   if (cause instanceof TidegateError) return cause;
 
   const reason = describeRedisFault(cause, cluster);
-  return unavailable(`Redis gave no answer: ${reason}`, reason, copyForLogs(cause));
+  const error = unavailable(`Redis gave no answer: ${reason}`, reason, copyForLogs(cause));
+  return showsNotRun(cause) ? markNotRun(error) : error;
+}
+
+/** Whether the error of a call shows that it has written nothing. */
+export function showsNotRun(cause: unknown): boolean {
+  const reason = messageOf(cause);
+  const isRefused = /^(LOADING|BUSY|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|NOAUTH|WRONGPASS)\b/.test(
+    reason,
+  );
+  // Redis raises these at the first write of a script, or not at all. Redis 6 reports them inside the script's error.
+  const isWriteRefused = /(^|: +-)(READONLY|MISCONF|OOM) /.test(reason);
+  const hasNoConnection =
+    /^(connect ECONNREFUSED|getaddrinfo|The client is (closed|offline)|Stream isn't writeable)/.test(
+      reason,
+    );
+  return wasNotRun(cause) || isRefused || isWriteRefused || hasNoConnection;
 }
 
 /**

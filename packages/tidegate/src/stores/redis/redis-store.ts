@@ -4,6 +4,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Thenable } from "../../ports/awaitable.ts";
+import { CountFeed } from "../../ports/count-feed.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { FreezeWatch, RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
@@ -62,6 +63,7 @@ export class RedisStore implements RemoteStore {
   // Only the stores on a database need these two.
   readonly restsWhenIdle = false;
   readonly busyAnswers = 0;
+  readonly counts = new CountFeed();
   /** Measured once, after the first reply. */
   roundTripMs: number | undefined;
   /** Whether the last user has closed the connection. The store cannot be used again then. */
@@ -110,7 +112,10 @@ export class RedisStore implements RemoteStore {
     const readiness = new Readiness({ commands, calls, shards, pinger, timer, watchPauses });
     this.#pinger = pinger;
     this.#readiness = readiness;
-    this.#sender = new BatchSender({ commands, calls, shards, readiness }, settings);
+    this.#sender = new BatchSender(
+      { commands, calls, shards, readiness, counts: this.counts },
+      settings,
+    );
     this.#announcer = new Announcer(calls, prefix, warn);
   }
 

@@ -4,7 +4,7 @@
 
 import { messageOf } from "../../platform/message-of.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import { isClientFull } from "./faults.ts";
+import { isClientFull, showsNotRun } from "./faults.ts";
 import { slotOf } from "./protocol/cluster-slot.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 
@@ -120,10 +120,11 @@ export class ReplicatedCommands implements RedisCommands {
   }
 }
 
-/** If a full client refuses a WAIT, the calls before it may still run. So they must not be sent again. */
+/** Even if a WAIT was never sent, the calls before it may have run. So its error must not pass for theirs. */
 function throwWaitError(cause: unknown): never {
   const reason = messageOf(cause);
-  throw isClientFull(reason) ? new Error(`WAIT could not be sent: ${reason}`, { cause }) : cause;
+  const wasNotSent = isClientFull(reason) || showsNotRun(cause);
+  throw wasNotSent ? new Error(`WAIT could not be sent: ${reason}`, { cause }) : cause;
 }
 
 function timeForReplicas(callMs: number): number {

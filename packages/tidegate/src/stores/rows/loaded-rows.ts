@@ -8,6 +8,8 @@ import type { Decision } from "../../decisions/decision.ts";
 import { KeyUnavailableError } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
 import { HOUR_US, MINUTE_US } from "../../platform/time-units.ts";
+import { hasFallback } from "../../policy/policy-options.ts";
+import type { KeyNumbers } from "../../ports/count-feed.ts";
 import type { Command, Outcome, Part, PartUsage } from "../../ports/store.ts";
 import { nameOfLedger } from "../memory/key-ledgers.ts";
 import type { InMemory } from "../memory/memory-store.ts";
@@ -20,6 +22,7 @@ import {
   listRows,
   NO_ROW,
   PING_ROW,
+  partsOfCall,
   type RowCall,
   type RowChange,
   type RowResult,
@@ -73,10 +76,23 @@ export class LoadedRows {
   run(call: RowCall): RowResult {
     try {
       this.#rejectDamaged(call);
-      return { value: this.#answer(call) };
+      const value = this.#answer(call);
+      return { value, states: partsOfCall(call).map((part) => this.#copyState(part)) };
     } catch (error) {
       return { error };
     }
+  }
+
+  /** The numbers are a plain list, which can travel from a Durable Object to its Worker. */
+  #copyState({ policy, key }: Part): KeyNumbers | undefined {
+    if (!hasFallback(policy.onStoreFailure)) return undefined;
+
+    const state = this.#memory.keys.read(policy, key, this.#now);
+    const numbers = new Array<number>(policy.width);
+    for (let index = 0; index < policy.width; index += 1) {
+      numbers[index] = state.numbers[state.at + index]!;
+    }
+    return { numbers, at: 0, now: this.#now };
   }
 
   #rejectDamaged(call: RowCall): void {

@@ -10,6 +10,7 @@
 //   m:…         a mark of sql/data-mark.ts, which no call reads          a number
 
 import { MAX_TIMEOUT_MS } from "../../policy/policy-settings.ts";
+import type { CountFeed, KeyNumbers } from "../../ports/count-feed.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Command, Operation, Part } from "../../ports/store.ts";
 import { nameOfWaiter } from "../memory/oldest-waiters.ts";
@@ -25,7 +26,13 @@ export type RowCall =
   | { readonly kind: "ping" };
 
 /** The value that the store's method returns, or the error that it throws. */
-export type RowResult = { readonly value: unknown } | { readonly error: unknown };
+export type RowResult =
+  | {
+      readonly value: unknown;
+      /** By part, the state of its key afterwards. Undefined for a policy whose fallback does not count. */
+      readonly states?: readonly (KeyNumbers | undefined)[];
+    }
+  | { readonly error: unknown };
 
 /** A call whose caller waits for its result. */
 export interface QueuedCall {
@@ -80,14 +87,29 @@ export function isReadOnly(call: RowCall): boolean {
 /** Returns how long a call may wait in a store. A request must not be charged after its caller got another answer. */
 export function patienceMsOf(call: RowCall): number {
   if (call.kind === "decide") return call.part.policy.timeoutMs;
-  if (call.kind !== "take") return MAX_TIMEOUT_MS;
+  if (call.kind !== "take" || call.served) return MAX_TIMEOUT_MS;
   if (call.chargeDenied) return CHARGE_MS;
   return Math.min(...call.parts.map(({ policy }) => policy.timeoutMs));
 }
 
-export function answerCall(queued: QueuedCall, result: RowResult): void {
+export function answerCall(queued: QueuedCall, result: RowResult, counts: CountFeed): void {
+  publishStates(queued.call, result, counts);
   if ("error" in result) queued.reject(result.error);
   else queued.resolve(result.value as never);
+}
+
+export function publishStates(call: RowCall, result: RowResult, counts: CountFeed): void {
+  if ("error" in result) return;
+
+  for (const [index, { policy, key }] of partsOfCall(call).entries()) {
+    const state = result.states?.[index];
+    if (state !== undefined) counts.publish(policy, key, state);
+  }
+}
+
+export function partsOfCall(call: RowCall): readonly Part[] {
+  if (call.kind === "ping" || call.kind === "announce") return [];
+  return call.kind === "decide" ? [call.part] : partsOf(call);
 }
 
 /** Returns the names of the rows that a call may change, and so must lock. */

@@ -48,11 +48,17 @@ export class BatchTransactions {
   readonly #warnings: DurabilityWarnings;
   readonly #mark = new DataMark();
   #sweepProgress: SweepProgress = { sweptAt: 0, newRows: 0 };
+  #lastTransaction: RowTransaction | undefined;
 
   constructor(database: RowDatabase, contention: LockContention, warnings: DurabilityWarnings) {
     this.#database = database;
     this.#contention = contention;
     this.#warnings = warnings;
+  }
+
+  /** After run() has failed: whether the database may have committed the batch nevertheless. */
+  get mayHaveCommitted(): boolean {
+    return this.#lastTransaction?.hasSentCommit === true;
   }
 
   /**
@@ -86,6 +92,7 @@ export class BatchTransactions {
       },
     };
 
+    this.#lastTransaction = transaction;
     const committed = this.#database.transact(transaction);
     if (committed !== undefined) await withTimeLimit(transaction, committed);
 

@@ -105,6 +105,7 @@ export class PostgresDatabase implements RowDatabase {
       return;
     }
 
+    transaction.hasSentCommit = true;
     await this.#commits.commit(session, statements);
   }
 

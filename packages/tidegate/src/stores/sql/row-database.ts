@@ -33,6 +33,8 @@ export interface RowTransaction {
   readonly isDurable: boolean;
   /** Runs the calls on the rows. Call it again only after a rollback. */
   work(read: RowsRead): RowsToWrite;
+  /** A database on a server sets this before its commit, which may then arrive even if the transaction fails. */
+  hasSentCommit?: boolean;
 
   // The next two work like `aborted` and `onabort` of an AbortSignal.
 

@@ -1,6 +1,5 @@
-// Reservations, refunds and permits while the shared store fails. "allow", "deny" and "share" can decide a
-// request, but not a change such as a refund, which therefore rejects. What "share" takes in memory is settled in
-// memory.
+// Reservations, refunds and permits while the shared store fails. "allow" and "deny" can decide a request, but not a
+// change such as a refund, which therefore rejects. "share" refunds, resets and settles in memory.
 //
 // Unless a test sets its own, each policy allows 10 units an hour and is named after its `onStoreFailure`. Two nodes
 // share the store, so a share is 5. The timeout is 50 ms, and the first probe follows 50 ms after `goDown()` has opened
@@ -8,6 +7,7 @@
 
 import assert from "node:assert/strict";
 import { concurrency, type Limiter } from "tidegate";
+import { resetInStore } from "tidegate/internal/service";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
@@ -42,7 +42,8 @@ const CHANGES: Record<string, (limiter: Limiter, policy: string) => Promise<unkn
 };
 
 for (const [name, change] of Object.entries(CHANGES)) {
-  for (const policy of ANSWERS) {
+  const worksInMemory = name === "refund" || name === "reset";
+  for (const policy of ANSWERS.filter((answer) => !worksInMemory || answer !== "share")) {
     test(`${policy}: ${name} rejects at the timeout, and at once if the store is known to be unavailable`, async () => {
       const { limiter, store, timer, expire, goDown } = await startGuardedLimiter(WITH_PERMITS);
 
@@ -82,13 +83,13 @@ test("an error that reports an unavailable store is passed on with its message",
   store.set("down");
 
   const message = "Redis gave no answer: test";
-  await assert.rejects(limiter.refund({ policy: "share", key: "k" }), { ...DOWN, message });
+  await assert.rejects(limiter.refund({ policy: "deny", key: "k" }), { ...DOWN, message });
   await assert.rejects(limiter.ping(), { ...DOWN, message });
 });
 
 // Reservations and permits in an outage
 
-test("share: a reservation made in memory is settled there, during and after the outage", async () => {
+test("share: a reservation made in memory is settled there in the outage, and in the store after it", async () => {
   const { limiter, goDown, comeBack } = await startGuardedLimiter();
   await goDown();
 
@@ -104,11 +105,9 @@ test("share: a reservation made in memory is settled there, during and after the
   const laterSettlement = await limiter.settle(settledAfterOutage, 1);
   assert.partialDeepStrictEqual(laterSettlement, {
     settled: true,
-    remaining: 3,
-    source: "fallback",
+    remaining: 8,
+    source: "store",
   });
-  const inStore = await limiter.peek({ policy: "share", key: "k" });
-  assert.partialDeepStrictEqual(inStore, { remaining: 10, source: "store" });
 
   const unknown = await limiter.settle({ policy: "share", key: "k", id: "unknown" }, 1);
   assert.partialDeepStrictEqual(unknown, { settled: false, source: "store" });
@@ -126,7 +125,7 @@ test("share: a reservation in the store is settled there, after the outage", asy
   assert.equal((await limiter.peek({ policy: "share", key: "k" })).remaining, 8);
 });
 
-test("share: a failed reset keeps the counts in memory, and a successful one drops them", async () => {
+test("share: an operator's failed reset keeps the counts in memory, and a successful one drops them", async () => {
   const { limiter, store, expire, goDown, comeBack } = await startGuardedLimiter();
   const request = { policy: "share", key: "k" };
   const peekRemaining = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
@@ -137,12 +136,12 @@ test("share: a failed reset keeps the counts in memory, and a successful one dro
     allowedBy("fallback", { remaining: 0 }),
   );
 
-  await assert.rejects(limiter.reset(request), DOWN);
+  await assert.rejects(resetInStore(limiter, request), DOWN);
   assert.equal(await peekRemaining(), 0, "the store was known to be down");
 
   await comeBack();
   store.set("hung");
-  const asked = assert.rejects(limiter.reset(request), DOWN);
+  const asked = assert.rejects(resetInStore(limiter, request), DOWN);
   await expire();
   await asked;
   store.lose();

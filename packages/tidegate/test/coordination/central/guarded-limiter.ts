@@ -49,7 +49,7 @@ export const POLICIES = {
   opener: { limits: [fixedWindow({ limit: 1_000_000, window: "1h" })] },
 } as const satisfies Record<string, PolicyOptions>;
 
-/** The failure policies under which only the store refunds and resets. */
+/** The failure policies with an answer of their own. "local" is a share among one node. */
 export const ANSWERS = ["allow", "deny", "share"] as const;
 
 /** The options of the store, beside those of the limiter. An `internal` replaces only the ports that it names. */

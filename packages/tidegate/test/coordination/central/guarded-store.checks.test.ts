@@ -105,7 +105,9 @@ for (const policy of ANSWERS) {
 
     await timer.advanceMs(1);
     assert.equal(store.calls.at(-1), "ping");
-    assert.deepEqual(brief(await limiter.check(request)), allowedBy("store", { remaining: 9 }));
+    // A share hands its unit back.
+    const remaining = policy === "share" ? 8 : 9;
+    assert.deepEqual(brief(await limiter.check(request)), allowedBy("store", { remaining }));
   });
 
   test(`${policy}: a cost above the limit is never allowed, and a cost of 0 always`, async () => {

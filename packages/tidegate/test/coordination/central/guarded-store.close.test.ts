@@ -17,6 +17,8 @@ import {
 
 const MINUTE_MS = 60_000;
 const MAX_CLOSE_WAIT_MS = 10_000;
+/** The timeout of the last attempt to send what the fallback has changed. */
+const BACKLOG_TIMEOUT_MS = 1_000;
 
 const policies = {
   ...POLICIES,
@@ -64,10 +66,16 @@ test("all calls to a hanging store settle within their timeout, and close() leav
 
   const closing = guarded.limiter.close();
   await guarded.expire();
-  await closing;
   // Follow-up calls, such as the release of a permit, have their own timeout.
   await guarded.expire();
+  assert.equal(
+    callCounts.settled,
+    callCounts.made - 1,
+    "all but the ping, which has a longer timeout",
+  );
 
+  await guarded.timer.advanceMs(BACKLOG_TIMEOUT_MS);
+  await closing;
   assert.equal(callCounts.settled, callCounts.made);
   assert.equal(guarded.timer.size, 0);
 });
@@ -78,7 +86,7 @@ for (const ending of ["thaw", "lose"] as const) {
     guarded.store.set("hung");
     const callCounts = makeEveryCall(guarded);
 
-    await Promise.all([guarded.limiter.close(), guarded.expire()]);
+    await Promise.all([guarded.limiter.close(), guarded.timer.advanceMs(2 * BACKLOG_TIMEOUT_MS)]);
     guarded.store[ending]();
     await guarded.expire();
     // Ends the follow-up calls, too.
@@ -161,7 +169,7 @@ test("a list that refunds during close() settles, and leaves nothing behind", as
     { policy: "allow", key: "b" },
   ]);
 
-  await Promise.all([guarded.limiter.close(), guarded.expire()]);
+  await Promise.all([guarded.limiter.close(), guarded.timer.advanceMs(2 * BACKLOG_TIMEOUT_MS)]);
   assert.equal((await asked).allowed, false);
 
   guarded.store.thaw();
@@ -197,7 +205,7 @@ test("an outage of an hour under load has a bounded number of timers, and one pr
       }),
     );
     await guarded.timer.advanceMs(MINUTE_MS);
-    assert.equal(guarded.timer.size, 2, "the next probe and the next announcement");
+    assert.equal(guarded.timer.size, 3, "the next probe, announcement and look at the backlog");
   }
 
   assert.deepEqual(new Set(guarded.store.calls), new Set(["ping"]));

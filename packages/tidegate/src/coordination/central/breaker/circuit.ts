@@ -10,7 +10,7 @@
 //
 // A *background call* is one that no request waits for. It has a longer timeout, so it can still use a slow server.
 
-import { type TidegateError, unavailable } from "../../../errors.ts";
+import { markNotRun, type TidegateError, unavailable } from "../../../errors.ts";
 import type { Random } from "../../../ports/random.ts";
 import type { FreezeWatch } from "../../../ports/shared-store.ts";
 import type { CircuitState, InternalTelemetry } from "../../../ports/telemetry.ts";
@@ -112,7 +112,9 @@ export class Circuit implements Breaker {
     const where = this.server === "" ? "the store" : `the store's node ${this.server}`;
     const next =
       this.#state === "open" ? `next probe in at most ${this.untilProbeMs} ms` : "probe in flight";
-    return unavailable(`${where} is unavailable (${this.reason}); ${next}`, this.reason);
+    return markNotRun(
+      unavailable(`${where} is unavailable (${this.reason}); ${next}`, this.reason),
+    );
   }
 
   /** Call it before each call. If the probes have slowed down for lack of traffic, the next one is sent now. */

@@ -89,14 +89,14 @@ export class FailureAnswers {
     }
   }
 
-  /** Makes a change that the store has failed to make. Only "local" does so, for refunds and resets of a whole key. */
+  /** Makes a change that the store has failed to make. Memory does so for refunds, and for resets of a whole key. */
   tryChangeInOutage(command: ChangeCommand): Outcome | undefined {
     // A refund gives back the latest units, instead of those of a particular take.
     const isRefund = command.kind === "give" && command.takenAt === Number.POSITIVE_INFINITY;
     const isWholeReset = command.kind === "reset" && command.only === undefined;
     if (!isRefund && !isWholeReset) return undefined;
 
-    return command.part.policy.onStoreFailure === "local" ? this.#counts.run(command) : undefined;
+    return countsInMemory(command.part.policy) ? this.#counts.run(command) : undefined;
   }
 
   /** Applies a command to memory in addition to the store, so that its effect holds during an outage. */

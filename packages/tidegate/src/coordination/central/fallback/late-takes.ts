@@ -2,16 +2,16 @@
 // and it may leave a *reservation* in the store: held units, or the permit of a concurrency limit. Its caller has got
 // the fallback's answer instead, and so will never end that reservation with a settlement.
 //
-//   send() ──► timeout: giveUp() ──► the answer arrives after all: receiveLateAnswer() settles at once
-//                     └────────────► no answer: a settlement is tried once a second, until the store is back
+//   timeout: giveUp() ──► the answer arrives after all: receiveLateAnswer() settles at once
+//          └────────────► no answer: a settlement is tried once a second, until the store is back
 
 import { type Decision, withCrossed } from "../../../decisions/decision.ts";
-import { OVERLOADED, POSTPONED } from "../../../errors.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
 import type { HeldCommand, Outcome, TakeCommand } from "../../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../../ports/telemetry.ts";
 import type { Circuit } from "../breaker/circuit.ts";
 import type { GuardContext } from "../guard-context.ts";
+import type { Doubt } from "./fallback.ts";
 import { buildSettlement, type SettlementRetries } from "./settlement-retries.ts";
 
 /** All takes of a limiter share one context. */
@@ -24,9 +24,9 @@ export class TrackedTake {
   readonly take: TakeCommand;
   /** The circuit breaker of its server. */
   readonly circuit: Circuit;
+  /** Set if the fallback has answered although the store may run the take. */
+  doubt: Doubt | undefined;
   readonly #context: TakeContext;
-  /** Whether the store may have run it. */
-  #mayHaveRun = false;
   /** Whether its caller got a denial in place of the store's answer. */
   #wasDenied = false;
 
@@ -36,27 +36,16 @@ export class TrackedTake {
     this.#context = context;
   }
 
-  send(): Outcome | Promise<Outcome> {
-    const { store, retries } = this.#context;
-    this.#mayHaveRun = true;
-    const outcome = store.run(this.take);
-
-    const isReservation = this.take.record || this.take.permit;
-    if (isReservation && outcome instanceof Promise) {
-      // A busy store may turn the take away without running it, either before or after its timeout.
-      outcome.catch((error) => {
-        if (error !== OVERLOADED && error !== POSTPONED) return;
-        this.#mayHaveRun = false;
-        retries.cancel(this.take);
-      });
-    }
-    return outcome;
-  }
-
   /** Records that the caller got `fallback` as its answer. Unless the store still answers, all units are given back. */
   giveUp(fallback: Outcome): void {
     this.#wasDenied = !fallback.decision.allowed;
-    if (this.#mayHaveRun && isAbandoned(this.take)) this.#context.retries.start(this.take);
+    const mayRun = this.doubt !== undefined;
+    if (mayRun && isAbandoned(this.take)) this.#context.retries.start(this.take);
+  }
+
+  /** The store has turned the take away after its timeout, so there is nothing to clean up. */
+  receiveLateRefusal(): void {
+    this.#context.retries.cancel(this.take);
   }
 
   /** The store's answer shows whether it has charged anything that must be reported and settled. */

@@ -6,9 +6,17 @@ import { getOrCreate } from "../../../platform/collections.ts";
 import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
 import type { RemoteStore } from "../../../ports/shared-store.ts";
 import type { StoreContext } from "../../../ports/store.ts";
+import { defaultMaxBytes } from "../../../runtime/system.ts";
 import { InMemory } from "../../../stores/memory/memory-store.ts";
+import { Backlog } from "../backlog/backlog.ts";
+import { Repayment } from "../backlog/repayment.ts";
+import { LastCounts } from "../fallback/last-counts.ts";
 import { LiveNodes } from "./live-nodes.ts";
 import { Member } from "./member.ts";
+
+/** The shares of `maxBytes` that the last answers and the backlog may take, in addition to the counts. */
+const LAST_COUNTS_SHARE = 1 / 4;
+const BACKLOG_SHARE = 1 / 2;
 
 /** A limiter's context, with its connection to the shared store. */
 export interface ConnectedContext extends StoreContext {
@@ -19,6 +27,11 @@ export interface ConnectedContext extends StoreContext {
 export class ProcessNode {
   /** Keeps this node's counts while the store is down. */
   readonly memory: InMemory;
+  /** The store's last answers, from which those counts start. */
+  readonly lastCounts: LastCounts;
+  /** The units and changes that the store has missed. */
+  readonly backlog: Backlog;
+  readonly repayment: Repayment;
 
   readonly #member = new Member();
   readonly #liveNodesByConnection = new WeakMap<RemoteStore, LiveNodes>();
@@ -28,7 +41,11 @@ export class ProcessNode {
   #limiters = 0;
 
   constructor(context: StoreContext, onLastLeave?: () => void) {
+    const { clock, maxBytes = defaultMaxBytes() } = context;
     this.memory = new InMemory(context);
+    this.lastCounts = new LastCounts(clock, LAST_COUNTS_SHARE * maxBytes);
+    this.backlog = new Backlog(clock, BACKLOG_SHARE * maxBytes);
+    this.repayment = new Repayment(this.backlog, context);
     this.#onLastLeave = onLastLeave;
   }
 

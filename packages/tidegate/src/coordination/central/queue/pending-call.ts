@@ -8,7 +8,13 @@
 // A call that gives up is answered by the fallback of its kind. Its Cohort, the calls that began together with it, has
 // the timer and decides when to give up. The store's answer may still arrive after that, and is then "late".
 
-import { isUnavailable, KeyUnavailableError, OVERLOADED, POSTPONED } from "../../../errors.ts";
+import {
+  isUnavailable,
+  KeyUnavailableError,
+  OVERLOADED,
+  POSTPONED,
+  wasNotRun,
+} from "../../../errors.ts";
 import type { Awaitable, Thenable } from "../../../ports/awaitable.ts";
 import type { Cohort } from "./cohort.ts";
 import type { Timeout } from "./timeout.ts";
@@ -16,12 +22,17 @@ import type { Position } from "./waiting-calls.ts";
 
 /** Handles the results of one kind of call, such as checks. One object serves them all, so a call needs no closures. */
 export interface CallKind<Request, Answer> {
-  /** Returns an answer in place of the store's, or throws. The error is OVERLOADED if the store was only too busy. */
-  fallback(request: Request, error: Error): Answer;
+  /**
+   * Returns an answer in place of the store's, or throws. The error is OVERLOADED if the store was only too busy.
+   * @param mayRun whether the store may have run the call, or may still do so.
+   */
+  fallback(request: Request, error: Error, mayRun: boolean): Answer;
   /** Called if the answer arrives in time. `sentAt` is in microseconds. */
   arrived?(request: Request, answer: Answer, sentAt: number): void;
   /** Called if the answer arrives after the fallback's. */
   late?(request: Request, answer: Answer, sentAt: number): void;
+  /** Called if an error arrives after the fallback's answer, and shows that the store has not run the call. */
+  neverRan?(request: Request): void;
 }
 
 /** How a call has ended. "dropped" is any end that shows nothing about the store's health, as from a cache. */
@@ -137,15 +148,17 @@ export class PendingCall<Request, Answer> {
   receiveError(error: unknown): void {
     // Without a queue, nothing could send a postponed call again.
     const isPostponed = error === POSTPONED && this.#sender !== undefined;
+    const mayRun = error !== POSTPONED && error !== OVERLOADED && !wasNotRun(error);
 
     if (this.#state === "over") {
       const isOutage = isUnavailable(error) && !isPostponed && error !== OVERLOADED;
       if (isOutage) this.cohort.recordLateError(error);
+      if (!mayRun) this.kind.neverRan?.(this.request);
     } else if (isPostponed) {
       this.#state = "waiting";
       this.#sender.postponed(this);
     } else if (isUnavailable(error)) {
-      this.giveUp(error);
+      this.giveUp(error, mayRun);
     } else {
       // Any other error, such as that of an invalid request, is an answer of a healthy store.
       this.#endAsAnswered();
@@ -160,12 +173,12 @@ export class PendingCall<Request, Answer> {
   }
 
   /** Answers with the fallback, unless the call is over. */
-  giveUp(error: Error): void {
+  giveUp(error: Error, mayRun = this.#state === "sent"): void {
     if (this.#state === "over") return;
     this.#endWithError(error);
 
     try {
-      this.#resolveAnswer(this.kind.fallback(this.request, error));
+      this.#resolveAnswer(this.kind.fallback(this.request, error, mayRun));
     } catch (failure) {
       this.#rejectAnswer(failure);
     }

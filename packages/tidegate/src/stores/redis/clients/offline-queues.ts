@@ -6,6 +6,7 @@
 // move, as Redis Cloud does before its maintenance, and lasts until the client has connected to the new address.
 
 import type { Cluster, Command, Redis } from "ioredis";
+import { markNotRun } from "../../../errors.ts";
 import { memoize } from "../../../platform/memoize.ts";
 import { afterSteps } from "../../../ports/timer.ts";
 import { systemTimer } from "../../../runtime/system.ts";
@@ -137,5 +138,5 @@ class CommandSignal {
 }
 
 function expiredError(waitMs: number): Error {
-  return new Error(`the application's client had no connection for ${waitMs} ms`);
+  return markNotRun(new Error(`the application's client had no connection for ${waitMs} ms`));
 }

@@ -4,6 +4,7 @@
 // reconnecting-client.ts keeps the connection open, and call-timeout.ts ends the calls that take too long.
 
 import type { Cluster } from "ioredis";
+import { markNotRun } from "../../../errors.ts";
 import { messageOf } from "../../../platform/message-of.ts";
 import { waitAtMost } from "../../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../../runtime/system.ts";
@@ -79,13 +80,19 @@ export class OwnConnection implements RedisCommands {
         return reply;
       } catch (error) {
         const elapsedMs = (this.#clock.steady() - sentAtUs) / 1_000;
-        if (!mayRetry(error, elapsedMs, leftMs)) throw this.#client.explain(error);
+        if (!mayRetry(error, elapsedMs, leftMs)) throw this.#explain(error, call);
         leftMs = Math.floor(leftMs - elapsedMs);
       } finally {
         cancelTimeout();
       }
     }
     throw new Error("the connection is closed");
+  }
+
+  /** Calls that were written may have failed with the same object, so one that was not gets an error of its own. */
+  #explain(cause: unknown, call: AbandonableCommand): unknown {
+    const error = this.#client.explain(cause);
+    return call.writes === 0 ? markNotRun(new Error(messageOf(error), { cause: error })) : error;
   }
 
   /** Repeats a ping that times out while connecting: a distant server needs more round trips than one call allows. */

@@ -12,6 +12,7 @@ local OldestWaiters = require('oldest-waiters')
 local PartAnswer = require('part-answer')
 local Records = require('records')
 local Reply = require('reply')
+local Spans = require('spans')
 local Waits = require('waits')
 
 local Take = {}
@@ -28,7 +29,8 @@ local MILLISECOND_US = 1000
 --   position ... hash   the record that keeps the answer for retries, see records.lua
 --   isReservation   whether the units are held, not spent, until the take is settled
 --   waiter          the caller, if it waits for its turn, see oldest-waiters.lua
-local function readOptions(permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter)
+--   served          by part, the spans of units that a node has served already, see spans.lua. They are never denied
+local function readOptions(permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter, served)
   if not permit then
     return {}
   end
@@ -39,6 +41,7 @@ local function readOptions(permit, isNewPermit, receiptUs, position, ttlUs, requ
     record = position and Records.fromArguments(position, ttlUs, request, hash),
     isReservation = isReservation,
     waiter = waiter and OldestWaiters.decodeWaiter(waiter),
+    served = served,
   }
 end
 
@@ -56,14 +59,19 @@ local function flagsOfTaken(hasPermit, isHeld)
 end
 
 -- Takes the cost of a part, and appends its answer. Only a soft limit gives an allowed part a `delay`.
-local function takePart(key, cost, delay, options)
+-- If it has `spans`, these are charged instead.
+local function takePart(key, cost, delay, options, spans)
   local permit = cost > 0 and key.policy.hasPermits and options.permit
 
   -- Most answers need no details. Waits and refunds do, and KeyState.take() then fills in the units by limit.
   local refunds = options.receiptUs and Ledger.keepRefunds(key, options.receiptUs)
   local waits = delay and delay.waits
-  local details = (waits or refunds) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
-  KeyState.take(key, cost, permit, details and details.units)
+  local details = (waits or refunds or spans) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
+  if spans then
+    Spans.charge(key, spans, details.units)
+  else
+    KeyState.take(key, cost, permit, details and details.units)
+  end
 
   local isHeld = options.isReservation and cost > 0 and key.policy.hasCounts
   local flags = flagsOfTaken(permit, isHeld)
@@ -101,7 +109,10 @@ function Take.run(parts, ...)
   end
 
   local record, waiter = options.record, options.waiter
-  local waitUs, delays = Waits.decide(parts, waiter)
+  local waitUs, delays = 0, nil
+  if not options.served then
+    waitUs, delays = Waits.decide(parts, waiter)
+  end
   local isAllowed = waitUs == 0
   if waiter then
     OldestWaiters.update(waiter, isAllowed)
@@ -114,7 +125,7 @@ function Take.run(parts, ...)
     local key, answerAt = Keys.forChange(part.position), Reply.length + 1
 
     if isAllowed and not KeyState.denies(delay) then
-      takePart(key, part.cost, delay, options)
+      takePart(key, part.cost, delay, options, options.served and options.served[index])
     else
       local waitsForHeldUnits = pushDenial(key, index, delay, waiter)
       hasHeldUnits = hasHeldUnits or waitsForHeldUnits

@@ -13,6 +13,7 @@ import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { withLimits } from "../../../decisions/create-decision.ts";
 import { buildUsage } from "../../../decisions/usage.ts";
 import { type Crossing, findCrossings, type KeyLevels } from "../../../policy/crossings.ts";
+import type { CountFeed } from "../../../ports/count-feed.ts";
 import type { Command, Outcome, Part, PartUsage } from "../../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome, withCrossings } from "../../build-outcome.ts";
 import { type NumberReader, next, type PartAnswer, readPart } from "../../part-answer.ts";
@@ -62,6 +63,7 @@ export function readAnswer(
   kind: AnswerKind,
   parts: readonly Part[],
   reply: NumberReader,
+  counts?: CountFeed,
 ): Outcome | undefined {
   const { chosen } = readReplyPrefix(reply);
   const status = next(reply);
@@ -79,6 +81,10 @@ export function readAnswer(
   }
 
   const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, nowOf(reply)));
+  for (const [index, { policy, key }] of parts.entries()) {
+    counts?.publish(policy, key, answers[index]!.state);
+  }
+
   const outcome =
     kind === "take"
       ? buildOutcome(parts, answers, nowOf(reply), "store")

@@ -5,11 +5,12 @@
 // the checks before the list. So once a key has a listed command, its checks are listed too, which keeps their order.
 
 import type { Policy } from "../../../policy/policy.ts";
+import type { CountFeed } from "../../../ports/count-feed.ts";
 import { partsOf } from "../../../ports/parts.ts";
 import { type Part, SPLIT_AGAIN } from "../../../ports/store.ts";
 import type { Shards } from "../shards.ts";
 import { readAnswer } from "./answer.ts";
-import { readCheck } from "./check-answer.ts";
+import { lastCheckedState, readCheck } from "./check-answer.ts";
 import { deliverAnswer, type Pending, rejectPending } from "./command.ts";
 import { addCheck, type CallKey, encodeCall } from "./encode-call.ts";
 import type { ListedCommand } from "./encode-command.ts";
@@ -138,8 +139,8 @@ export class ScriptBatch {
    * Answers all commands from the script's reply.
    * @throws if the reply is malformed; then no command is answered.
    */
-  resolve(numbers: readonly number[]): void {
-    this.#readAnswers(numbers);
+  resolve(numbers: readonly number[], counts?: CountFeed): void {
+    this.#readAnswers(numbers, counts);
 
     const waiting = this.#waiting;
     this.#dropReferences();
@@ -161,7 +162,7 @@ export class ScriptBatch {
     }
   }
 
-  #readAnswers(numbers: readonly number[]): void {
+  #readAnswers(numbers: readonly number[], counts: CountFeed | undefined): void {
     // The first number is Redis' time. The answers follow it.
     const reply = { numbers, position: 1 };
 
@@ -170,14 +171,15 @@ export class ScriptBatch {
         for (const check of checks) {
           check.answer = readCheck(policy, key, check, reply);
         }
+        if (checks.length > 0) counts?.publish(policy, key, lastCheckedState);
       }
     }
 
     for (const { pending, parts } of this.#listed) {
       pending.answer =
         pending.command === undefined
-          ? readAnswer(pending.isPeek ? "peek" : "take", parts, reply)?.decision
-          : readAnswer(pending.command.kind, parts, reply);
+          ? readAnswer(pending.isPeek ? "peek" : "take", parts, reply, counts)?.decision
+          : readAnswer(pending.command.kind, parts, reply, counts);
     }
 
     if (reply.position !== numbers.length) {

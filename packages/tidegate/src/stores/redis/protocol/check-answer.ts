@@ -15,12 +15,16 @@ import { withLimits } from "../../../decisions/create-decision.ts";
 import { type Decision, withCrossed } from "../../../decisions/decision.ts";
 import { createHinted } from "../../../decisions/hinted-decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
+import type { KeyNumbers } from "../../../ports/count-feed.ts";
 import { type NumberReader, next } from "../../part-answer.ts";
 import { nowOf, readCrossed, readReplyPrefix } from "./answer.ts";
 import type { PendingCheck } from "./command.ts";
 
 /** Receives the numbers of each checked key in turn, so that a check allocates no state. Nothing may keep it. */
 const state = { ...createState(new Float64Array(MAX_WIDTH), 0) };
+
+/** The state in the answer that readCheck() has read last. */
+export const lastCheckedState: KeyNumbers = state;
 
 /** Reads the next answer of a reply. */
 export function readCheck(

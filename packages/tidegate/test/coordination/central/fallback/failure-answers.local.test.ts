@@ -1,5 +1,5 @@
 // With `onStoreFailure: "local"`, each node applies the whole limit in its memory while the store is down. That count
-// is separate from the store's, lasts from one outage to the next, and takes refunds, resets and blocks.
+// continues the store's, and takes refunds, resets and blocks.
 //
 // The limit is 10 an hour. The store reports five nodes, so a limit that was wrongly divided would show as 2.
 // `goDown()` begins an outage, and `comeBack()` ends it.
@@ -39,15 +39,15 @@ for (const coordination of ["central", "hybrid"] as const) {
     assert.equal(await countAllowed(), 10);
 
     await comeBack();
-    assert.equal((await limiter.check(ada)).allowed, true);
+    assert.partialDeepStrictEqual(await limiter.check(ada), { allowed: false, source: "store" });
 
     await timer.advanceMs(3_000);
     await goDown();
     assert.equal(await countAllowed(), 0);
   });
 
-  test(`${coordination}: refund and reset change this node's count, and not the store's`, async () => {
-    const { limiter, goDown, comeBack, countAllowed } = createNode({ coordination });
+  test(`${coordination}: refund and reset change this node's count, and later the store's`, async () => {
+    const { limiter, timer, goDown, comeBack, countAllowed } = createNode({ coordination });
     assert.equal(await countAllowed(), 10);
 
     await goDown();
@@ -61,22 +61,23 @@ for (const coordination of ["central", "hybrid"] as const) {
       const refund = await limiter.refund({ ...ada, cost: 3 }, { id: "r" });
       assert.deepEqual(brief(refund), allowedBy("fallback", { remaining: 3 }), attempt);
     }
-    assert.equal(await countAllowed(), 3);
+    assert.equal((await limiter.check(ada)).remaining, 2);
 
-    // This reset does not make do with memory. The store thus still has its 10 units in use when it is back.
+    // This reset does not make do with memory, and changes nothing.
     await assert.rejects(resetInStore(limiter, ada), { code: "STORE_UNAVAILABLE" });
     await comeBack();
-    assert.equal(await countAllowed(), 0);
+    await timer.advanceMs(500);
+    assert.partialDeepStrictEqual(await limiter.peek(ada), { remaining: 2, source: "store" });
   });
 
-  test(`${coordination}: a refund in an outage does not give a denied key a whole new limit`, async () => {
+  test(`${coordination}: a refund in an outage gives a denied key just those units`, async () => {
     const { limiter, goDown, countAllowed } = createNode({ coordination });
     assert.equal(await countAllowed(), 10);
 
     await goDown();
     await limiter.refund(ada);
 
-    assert.equal(await countAllowed(), 0);
+    assert.equal(await countAllowed(), 1);
   });
 }
 
@@ -99,7 +100,7 @@ const tokens = fixedWindow({ name: "tokens", unit: "tokens", limit: 100, window:
 for (const policyLimits of [[logins], [logins, tokens]]) {
   const unitCount = policyLimits.length;
 
-  test(`the block of one outage does not return in the next, but its count stays: ${unitCount} units`, async () => {
+  test(`the block of one outage does not return in the next, once the store has allowed the key: ${unitCount} units`, async () => {
     const { limiter, clock, goDown, comeBack, countAllowed } = createNode({
       limits: policyLimits,
       blockFor: "1h",
@@ -110,18 +111,11 @@ for (const policyLimits of [[logins], [logins, tokens]]) {
     assert.equal((await limiter.check(ada)).retryAfterMs, HOUR_MS);
 
     await comeBack();
+    clock.advanceMs(60_000);
     assert.equal((await limiter.check(ada)).allowed, true);
 
     await goDown();
-    assert.equal(await countAllowed(), 0);
-    // comeBack() has taken 500 ms of the minute.
-    assert.partialDeepStrictEqual(await limiter.check(ada), {
-      limitName: "tries",
-      retryAfterMs: 59_500,
-    });
-
-    clock.advanceMs(59_500);
-    assert.equal(await countAllowed(), 5);
+    assert.equal(await countAllowed(), 4);
     assert.equal((await limiter.check(ada)).retryAfterMs, HOUR_MS, "a new excess blocks again");
   });
 }

@@ -1,0 +1,17 @@
+/**
+ * Units that a limit counts until one instant: the end of their window, the expiry of their entry in a log, or the
+ * time by which a bucket has regained them. In this form, a count can move between a node and its shared store.
+ */
+export interface Span {
+  readonly units: number;
+  /** In whole microseconds. */
+  readonly until: number;
+}
+
+/**
+ * Whether a span belongs to the window from `start` to `end`, or to a later one. The span may come from another clock,
+ * so its end need only be nearer to the window's end than to its start.
+ */
+export function reachesWindow({ until }: Span, start: number, end: number): boolean {
+  return until - start > end - until;
+}

@@ -1,0 +1,73 @@
+// Converts between the state of a limit and spans, which say how many units count until when. During an outage, a node
+// continues from the spans of the store's last answer. Afterwards, it hands its own units to the store as spans, so
+// that each counts only in the period in which it was served. Lua twin of chargeSpans(): stores/redis/lua/spans.lua.
+
+import { DAY_US } from "../platform/time-units.ts";
+import { chargeSpanCalendarWindow } from "./calendar-window/arithmetic.ts";
+import { advance, type CompiledLimit, consumed, resetAfterUs } from "./dispatch.ts";
+import { chargeSpanFixedWindow } from "./fixed-window/arithmetic.ts";
+import { chargeSpanSlidingLog, estimateSpansOfSlidingLog } from "./sliding-log/arithmetic.ts";
+import { chargeSpanSlidingWindow, spansOfSlidingWindow } from "./sliding-window/arithmetic.ts";
+import type { Span } from "./span.ts";
+import type { State } from "./state/state.ts";
+import { chargeSpanTokenBucket } from "./token-bucket/arithmetic.ts";
+
+/** The spans of one key, by limit. Those of a limit are in the order of their ends. */
+export type KeySpans = readonly (readonly Span[])[];
+
+/** Returns the units in use, without permits. It reads only the numbers of a state, and not its entries. */
+export function spansOf(limit: CompiledLimit, state: State): Span[] {
+  switch (limit.algorithm) {
+    case "concurrency":
+      return [];
+    case "sliding-window":
+      return spansOfSlidingWindow(limit, state);
+    case "sliding-log":
+      return estimateSpansOfSlidingLog(limit, state);
+    default:
+      return [{ units: consumed(limit, state), until: state.now + resetAfterUs(limit, state) }];
+  }
+}
+
+/** Returns the same spans on a clock that is `us` ahead. */
+export function shiftSpans(spans: readonly Span[], us: number): Span[] {
+  return spans.map(({ units, until }) => ({ units, until: Math.round(until + us) }));
+}
+
+/**
+ * Whether spans may put a limit so far into debt that its key must wait for longer than its window. A quota of a day or
+ * more is billed, and so needs the true total. A shorter limit only paces its callers.
+ */
+export function takesDebt({ windowUs, soft }: CompiledLimit): boolean {
+  return windowUs >= DAY_US && !soft;
+}
+
+/** Advances a state, and charges the units that still count, even beyond the limit. Returns their number. */
+export function chargeSpans(limit: CompiledLimit, state: State, spans: readonly Span[]): number {
+  advance(limit, state);
+
+  let charged = 0;
+  for (const span of spans) {
+    if (span.units > 0) charged += chargeSpan(limit, state, span);
+  }
+  return charged;
+}
+
+function chargeSpan(limit: CompiledLimit, state: State, span: Span): number {
+  switch (limit.algorithm) {
+    case "token-bucket":
+    case "leaky-bucket":
+      return chargeSpanTokenBucket(limit, state, span, takesDebt(limit));
+    case "fixed-window":
+      return chargeSpanFixedWindow(limit, state, span);
+    case "sliding-window":
+      // A soft window denies nobody, so it can count everything.
+      return chargeSpanSlidingWindow(limit, state, span, takesDebt(limit) || limit.soft);
+    case "calendar-window":
+      return chargeSpanCalendarWindow(limit, state, span);
+    case "sliding-log":
+      return chargeSpanSlidingLog(limit, state, span);
+    case "concurrency":
+      return 0;
+  }
+}

@@ -1,0 +1,171 @@
+// Connects the counts in a node's memory with those in the shared store. Before the fallback decides, a key's count in
+// memory is set to the store's last answer, plus the units that this node still owes. After it has decided, the count
+// in memory shows until when the new units count.
+//
+// For example, the store has last reported 990 of 1,000 units. Under "local", the node then allows 10 more. Under
+// "share" with three nodes, it allows 3.
+
+import {
+  type CompiledLimit,
+  consumed,
+  isBucket,
+  isPermits,
+  resetAfterUs,
+  windowEnd,
+} from "../../../algorithms/dispatch.ts";
+import type { Span } from "../../../algorithms/span.ts";
+import { chargeSpans, type KeySpans } from "../../../algorithms/spans.ts";
+import { periodStartOf } from "../../../algorithms/state/holds.ts";
+import { freshState } from "../../../algorithms/state/key-state.ts";
+import { type State, stateOfLimit } from "../../../algorithms/state/state.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import { shareOfPolicy } from "../../../policy/shares/node-share.ts";
+import type { Part } from "../../../ports/store.ts";
+import { advanceState } from "../../../stores/memory/key-steps.ts";
+import { clearEverything } from "../../../stores/memory/reset-key.ts";
+import { isShared } from "../../../stores/memory/tables/key-space.ts";
+import { stateAt } from "../../../stores/memory/tables/policy-tables.ts";
+import type { ProcessNode } from "../nodes/process-node.ts";
+
+/** One limit of a key in this node's memory. */
+interface LocalCount {
+  /** The limit as the store has it. */
+  readonly whole: CompiledLimit;
+  /** The same, or this node's share of it. */
+  readonly local: CompiledLimit;
+  readonly state: State;
+}
+
+export class ContinuedCounts {
+  readonly #node: ProcessNode;
+  readonly #countNodes: (policy: Policy) => number;
+
+  constructor(node: ProcessNode, countNodes: (policy: Policy) => number) {
+    this.#node = node;
+    this.#countNodes = countNodes;
+  }
+
+  /** Replaces a key's count in memory if the store has reported a newer one. */
+  catchUp(part: Part): void {
+    const { lastCounts, backlog } = this.#node;
+    const last = lastCounts.take(part);
+    if (last === undefined) return;
+
+    // The store's answer lacks a refund or a reset that is still to be sent, while the count in memory has it.
+    const owed = backlog.findOwedUnits(part);
+    if (owed === undefined) return;
+
+    this.#change(last.policy, part.key, last.spans, (count, spans) => {
+      clearEverything(count.local, count.state);
+      chargeSpans(count.local, count.state, divideCount(count, spans));
+    });
+    for (const { policy, spans } of owed) {
+      this.#change(policy, part.key, spans, (count, ofLimit) => {
+        chargeSpans(count.local, count.state, stretch(ofLimit, slownessOf(count), count.state.now));
+      });
+    }
+  }
+
+  /** Returns, by limit, the instant until which the units count that a key has just been charged in memory. */
+  findEndsOfCharge(part: Part): number[] {
+    return this.#read(part).map((count) => {
+      const { local, state } = count;
+      return state.now + Math.ceil(resetAfterUs(local, state) / slownessOf(count));
+    });
+  }
+
+  /** Returns, by limit, the instant by which all units that a key has used so far have returned by themselves. */
+  findEndsOfRefund(part: Part): number[] {
+    return this.#read(part).map(({ whole, local, state }) => {
+      const hasPeriods = periodStartOf(local, state) !== undefined;
+      return hasPeriods ? windowEnd(local, state) : state.now + whole.windowUs;
+    });
+  }
+
+  #read({ policy, key }: Part): LocalCount[] {
+    const { memory } = this.#node;
+    const local = this.#toLocal(policy);
+    const keyState = memory.keys.read(local, key, memory.now());
+    advanceState(local, keyState);
+    return listCounts(policy, local, keyState);
+  }
+
+  /** Visits each limit of a key with its spans. Permits are left as they are. */
+  #change(
+    policy: Policy,
+    key: string,
+    spans: KeySpans,
+    visit: (count: LocalCount, spans: readonly Span[]) => void,
+  ): void {
+    const { memory } = this.#node;
+    const now = memory.now();
+    const local = this.#toLocal(policy);
+    const location =
+      memory.keys.findAndConvert(local, key, now) ??
+      memory.commands.steps.add({ policy: local, key, cost: 0 }, now);
+    // In a full memory, the key may have to share a count with others.
+    if (isShared(location)) return;
+
+    for (const [index, count] of listCounts(policy, local, stateAt(location, now)).entries()) {
+      if (!isPermits(count.local)) visit(count, spans[index]!);
+    }
+    location.table.recountBytes(location.slot);
+  }
+
+  #toLocal(policy: Policy): Policy {
+    const isShare = policy.onStoreFailure === "share";
+    return isShare ? shareOfPolicy(policy, this.#countNodes(policy)) : policy;
+  }
+}
+
+/** A share begins with the limits of its policy, in the same order. */
+function listCounts(whole: Policy, local: Policy, keyState: State): LocalCount[] {
+  return whole.limits.map((limit, index) => ({
+    whole: limit,
+    local: local.limits[index]!,
+    state: stateOfLimit(local.limits, keyState, index),
+  }));
+}
+
+/** Scales the store's count down to a share, so that the node gets its part of the units that are left. */
+function divideCount(count: LocalCount, spans: readonly Span[]): readonly Span[] {
+  const { whole, local, state } = count;
+  if (local === whole) return spans;
+
+  const wholeState = freshState([whole], state.now);
+  chargeSpans(whole, wholeState, spans);
+  const used = consumed(whole, wholeState);
+  if (used === 0) return [];
+
+  // Like a share itself, the part of the rest is rounded down, but not to 0.
+  const left = whole.limit - used;
+  const leftOfShare = left > 0 ? Math.max(Math.floor((left * local.limit) / whole.limit), 1) : 0;
+  const factor = (local.limit - leftOfShare) / used;
+
+  const scaled = scaleUnits(spans, factor);
+  return isBucket(whole) ? stretch(scaled, factor * slownessOf(count), state.now) : scaled;
+}
+
+/** Rounds the running total, so that many small spans keep their sum. */
+function scaleUnits(spans: readonly Span[], factor: number): Span[] {
+  let total = 0;
+  return spans.map(({ units, until }) => {
+    const before = Math.round(total * factor);
+    total += units;
+    return { units: Math.round(total * factor) - before, until };
+  });
+}
+
+/** Multiplies the time that is left of each span. */
+function stretch(spans: readonly Span[], factor: number, now: number): Span[] {
+  return spans.map(({ units, until }) => ({
+    units,
+    until: now + Math.round((until - now) * factor),
+  }));
+}
+
+/** Returns how many times as long units count in memory as in the store: a share of a bucket refills more slowly. */
+function slownessOf({ whole, local }: LocalCount): number {
+  if (!isBucket(whole) || !isBucket(local)) return 1;
+  return (local.periodUs * whole.units) / (local.units * whole.periodUs);
+}

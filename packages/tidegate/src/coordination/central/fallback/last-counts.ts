@@ -1,0 +1,188 @@
+// Remembers each key's count as the shared store has last reported it, so that an outage does not renew a used limit.
+//
+// Every answer of the store passes through record(), so that only copies the numbers. They are interpreted when the
+// fallback needs them.
+
+import { lasting } from "../../../algorithms/dispatch.ts";
+import { type KeySpans, shiftSpans, spansOf } from "../../../algorithms/spans.ts";
+import { briefState, mapLimits, type State } from "../../../algorithms/state/state.ts";
+import { getOrCreate } from "../../../platform/collections.ts";
+import { RoundRobin } from "../../../platform/round-robin.ts";
+import { ownCopy } from "../../../policy/counted-key.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { CountListener, KeyNumbers } from "../../../ports/count-feed.ts";
+import type { Part } from "../../../ports/store.ts";
+import { PolicyBytes } from "../policy-bytes.ts";
+import { countsInMemory } from "./fallback-counts.ts";
+
+/** The size of a count in memory, as measured: without its numbers and the text of its key. */
+const COUNT_BYTES = 200;
+/** No unit counts for longer than this many windows. A bucket in debt and a sliding window need two. */
+const RETAINED_WINDOWS = 2;
+
+interface LastCount {
+  readonly key: string;
+  /** The limits of the answer, which may be those of a plan or an override. */
+  readonly policy: Policy;
+  /** The store's time, this node's time, and then the key's state. One array of doubles needs no further objects. */
+  readonly numbers: number[];
+}
+
+const STORE_TIME = 0;
+const NODE_TIME = 1;
+const STATE = 2;
+
+/** The keys of the policies with one name. */
+interface Table {
+  readonly counts: Map<string, LastCount>;
+  readonly sweep: RoundRobin<LastCount>;
+}
+
+export class LastCounts implements CountListener {
+  readonly #clock: Clock;
+  readonly #maxBytes: number;
+  readonly #tables = new Map<string, Table>();
+  readonly #policyBytes = new PolicyBytes();
+  #countBytes = 0;
+  /** Keys are evicted from the largest table, so that a flood under one policy evicts itself. */
+  #largest: Table | undefined;
+
+  // The answers of one reply have the same time, and mostly the same policy. For speed, both are looked up once.
+  #storeNow = 0;
+  #nodeNow = 0;
+  #lastPolicy: Policy | undefined;
+  #lastTable: Table | undefined;
+
+  constructor(clock: Clock, maxBytes: number) {
+    this.#clock = clock;
+    this.#maxBytes = maxBytes;
+  }
+
+  record(policy: Policy, key: string, state: KeyNumbers): void {
+    const table = this.#tableOf(policy);
+    if (table === undefined) return;
+
+    if (state.now !== this.#storeNow) {
+      this.#storeNow = state.now;
+      this.#nodeNow = this.#clock.now();
+    }
+
+    const known = table.counts.get(key);
+    const { numbers } = known?.policy === policy ? known : this.#add(table, policy, key, known);
+    numbers[STORE_TIME] = this.#storeNow;
+    numbers[NODE_TIME] = this.#nodeNow;
+    for (let index = 0; index < policy.width; index += 1) {
+      numbers[STATE + index] = state.numbers[state.at + index]!;
+    }
+  }
+
+  /** Removes a key's count, and returns it on this node's clock. Undefined if no answer has come since the last call. */
+  take({ policy, key }: Part): { policy: Policy; spans: KeySpans } | undefined {
+    const table = this.#tables.get(policy.name);
+    const count = table?.counts.get(key);
+    if (table === undefined || count === undefined) return undefined;
+    this.#remove(table, count);
+
+    const storeNow = count.numbers[STORE_TIME]!;
+    const nodeAheadUs = count.numbers[NODE_TIME]! - storeNow;
+    const spans = mapLimits(count.policy.limits, stateOf(count, storeNow), (limit, state) =>
+      shiftSpans(spansOf(limit, state), nodeAheadUs),
+    );
+    return { policy: count.policy, spans };
+  }
+
+  /** Returns undefined for a policy that does not count during an outage. */
+  #tableOf(policy: Policy): Table | undefined {
+    if (policy !== this.#lastPolicy) {
+      this.#lastPolicy = policy;
+      this.#lastTable = countsInMemory(policy)
+        ? getOrCreate(this.#tables, policy.name, createTable)
+        : undefined;
+    }
+    return this.#lastTable;
+  }
+
+  #add(table: Table, policy: Policy, key: string, replaced: LastCount | undefined): LastCount {
+    if (replaced !== undefined) this.#remove(table, replaced);
+    this.#makeRoom(table);
+
+    // A key that was cut out of a longer string would keep all of that string in memory.
+    const count = { key: ownCopy(key), policy, numbers: new Array<number>(STATE + policy.width) };
+    table.counts.set(count.key, count);
+    this.#countBytes += bytesOf(count);
+    this.#policyBytes.add(policy);
+
+    if (table.counts.size > (this.#largest?.counts.size ?? 0)) this.#largest = table;
+    return count;
+  }
+
+  #remove(table: Table, count: LastCount): void {
+    table.counts.delete(count.key);
+    this.#countBytes -= bytesOf(count);
+    this.#policyBytes.remove(count.policy);
+  }
+
+  #makeRoom(table: Table): void {
+    // Each new key looks at two others, so that expired keys go faster than new ones come.
+    this.#removeIfExpired(table);
+    this.#removeIfExpired(table);
+
+    while (this.#countBytes + this.#policyBytes.total > this.#maxBytes) {
+      if (!this.#largest?.counts.size) this.#largest = this.#findLargest();
+      this.#evictLessUsed(this.#largest);
+    }
+  }
+
+  #removeIfExpired(table: Table): void {
+    const count = table.sweep.next();
+    if (count === undefined) return;
+
+    const ageUs = this.#storeNow - count.numbers[STORE_TIME]!;
+    const hasExpired = count.policy.limits.every(
+      ({ windowUs }) => ageUs > RETAINED_WINDOWS * windowUs,
+    );
+    if (hasExpired) this.#remove(table, count);
+  }
+
+  /** Compares the next two keys, so that a key near its limit outlasts a flood of new ones. */
+  #evictLessUsed(table: Table): void {
+    const first = table.sweep.next()!;
+    const second = table.sweep.next()!;
+    const isFirstLessUsed = usedShare(first, this.#storeNow) <= usedShare(second, this.#storeNow);
+    this.#remove(table, isFirstLessUsed ? first : second);
+  }
+
+  #findLargest(): Table {
+    return [...this.#tables.values()].reduce((a, b) => (b.counts.size > a.counts.size ? b : a));
+  }
+}
+
+function createTable(): Table {
+  const counts = new Map<string, LastCount>();
+  return { counts, sweep: new RoundRobin(counts) };
+}
+
+/** A number takes 8 bytes, and a character up to 2. */
+function bytesOf({ key, policy }: LastCount): number {
+  return COUNT_BYTES + 8 * policy.width + 2 * key.length;
+}
+
+/** Returns a copy of a count's state. */
+function stateOf({ numbers, policy }: LastCount, now: number): State {
+  const state = briefState(policy.width, now);
+  for (let index = 0; index < policy.width; index += 1) {
+    state.numbers[state.at + index] = numbers[STATE + index]!;
+  }
+  return state;
+}
+
+/** Returns how much of its fullest limit a key uses, where 1 is all of it. */
+function usedShare(count: LastCount, now: number): number {
+  const shares = mapLimits(
+    count.policy.limits,
+    stateOf(count, now),
+    (limit, state) => lasting(limit, state) / Math.max(limit.limit, 1),
+  );
+  return Math.max(...shares);
+}

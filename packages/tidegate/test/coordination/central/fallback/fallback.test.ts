@@ -1,0 +1,227 @@
+// What the fallback has served, refunded and reset reaches the store when that is back: once, in order, and in the
+// period to which it belongs. A "hung" store keeps its calls until `thaw()` runs them or `lose()` rejects them.
+
+import assert from "node:assert/strict";
+import { calendarWindow, fixedWindow, slidingLog, slidingWindow, tokenBucket } from "tidegate";
+import { test } from "vitest";
+import { settled } from "../../../support/manual-timer.ts";
+import { ada, monthly, startNode } from "../outage-node.ts";
+
+const DAY_MS = 86_400_000;
+
+type Node = Awaited<ReturnType<typeof startNode>>;
+
+/** Makes a call that the store receives, but does not answer within the timeout. */
+async function timeOut<Result>(node: Node, call: () => Promise<Result>): Promise<Result> {
+  node.store.set("hung");
+  const result = call();
+  await settled();
+  await node.expire();
+  return result;
+}
+
+// Periods
+
+const SHORT_LIMITS = {
+  bucket: tokenBucket({ capacity: 100, refill: "100/m" }),
+  "fixed window": fixedWindow({ limit: 100, window: "1m" }),
+  "window from the first request": fixedWindow({
+    limit: 100,
+    window: "1m",
+    start: "first-request",
+  }),
+  "sliding window": slidingWindow({ limit: 100, window: "1m" }),
+  log: slidingLog({ limit: 100, window: "1m" }),
+};
+
+for (const [name, short] of Object.entries(SHORT_LIMITS)) {
+  test(`${name}: units of a window that has ended count only for the month`, async () => {
+    const { clock, goDown, recover, countAllowed, used } = await startNode({
+      limits: [short, monthly],
+    });
+    await goDown();
+    assert.equal(await countAllowed(100), 100);
+    clock.advanceMs(120_000);
+    assert.equal(await countAllowed(30), 30);
+
+    await recover();
+
+    // A bucket has regained two units during the recovery.
+    assert.deepEqual(await used(), [name === "bucket" ? 28 : 30, 130]);
+  });
+}
+
+test("units of last month are added to its total, and deny nobody", async () => {
+  const limits = [calendarWindow({ limit: 1_000, per: "month", keepPrevious: true })];
+  const { limiter, clock, goDown, recover, countAllowed } = await startNode({ limits });
+  await countAllowed(100);
+  await goDown();
+  await limiter.refund({ ...ada, cost: 10 });
+  await countAllowed(900);
+  clock.advanceMs((await limiter.peek(ada)).resetAfterMs);
+  await countAllowed(7);
+
+  await recover();
+
+  assert.partialDeepStrictEqual((await limiter.usage(ada)).limits, [{ used: 7, previous: 990 }]);
+});
+
+test("a refund does not lower the count of a later window", async () => {
+  const limits = [fixedWindow({ limit: 100, window: "1m" }), monthly];
+  const { limiter, clock, goDown, recover, countAllowed, used } = await startNode({ limits });
+  await countAllowed(50);
+  await goDown();
+  await countAllowed(10);
+  await limiter.refund({ ...ada, cost: 30 });
+  clock.advanceMs(60_000);
+  await countAllowed(5);
+
+  await recover();
+
+  assert.deepEqual(await used(), [5, 35]);
+});
+
+test("units that have expired are not sent at all", async () => {
+  const { store, clock, goDown, recover, countAllowed, losses } = await startNode();
+  await goDown();
+  await countAllowed(10);
+  clock.advanceMs(31 * DAY_MS);
+
+  await recover();
+
+  assert.equal(store.calls.includes("take"), false);
+  assert.deepEqual(losses, []);
+});
+
+// Calls that time out
+
+test("a check that timed out is not sent again", async () => {
+  const node = await startNode();
+  assert.equal((await timeOut(node, () => node.limiter.check(ada))).source, "fallback");
+  node.store.thaw();
+  await timeOut(node, () => node.limiter.check({ ...ada, cost: 10 }));
+  node.store.lose();
+
+  await node.recover();
+
+  assert.deepEqual(await node.used(), [1]);
+});
+
+test("a check that the fallback has allowed is charged if the store has denied it late", async () => {
+  const node = await startNode();
+  await node.inOtherNode((other) => other.check({ ...ada, cost: 1_000 }));
+
+  assert.equal((await timeOut(node, () => node.limiter.check(ada))).allowed, true);
+  node.store.thaw();
+  await node.recover();
+
+  assert.deepEqual(await node.used(), [1_001]);
+});
+
+for (const ending of ["thaw", "lose"] as const) {
+  test(`a check with an id is charged once, whether or not the store has got it: ${ending}`, async () => {
+    const node = await startNode();
+    await timeOut(node, () => node.limiter.check({ ...ada, cost: 5 }, { id: "order-1" }));
+    node.store[ending]();
+    await node.recover();
+
+    assert.equal((await node.limiter.check({ ...ada, cost: 5 }, { id: "order-1" })).allowed, true);
+    assert.deepEqual(await node.used(), [5]);
+  });
+
+  test(`a refund that timed out is made once: ${ending}`, async () => {
+    const node = await startNode();
+    await node.countAllowed(20);
+    await timeOut(node, () => node.limiter.refund({ ...ada, cost: 5 }));
+    node.store[ending]();
+
+    await node.recover();
+
+    assert.deepEqual(await node.used(), [15]);
+  });
+
+  test(`a backlog whose answer is lost in a second outage is charged once: ${ending}`, async () => {
+    const node = await startNode();
+    await node.goDown();
+    await node.countAllowed(400);
+    node.store.set("up");
+    await node.timer.advanceMs(60);
+
+    node.store.set("hung");
+    await node.timer.advanceMs(30_000);
+    assert.ok(node.store.calls.includes("take"));
+    node.store[ending]();
+    await node.recover();
+
+    assert.deepEqual(await node.used(), [400]);
+    assert.deepEqual(node.losses, []);
+  });
+}
+
+test("a backlog that may have arrived is dropped once the store has forgotten its id", async () => {
+  const node = await startNode();
+  await node.goDown();
+  await node.countAllowed(400);
+  node.store.set("up");
+  await node.timer.advanceMs(60);
+  node.store.set("hung");
+  await node.timer.advanceMs(1_300);
+  node.store.lose();
+  await node.goDown();
+  node.clock.advanceMs(2 * 3_600_000);
+
+  await node.recover();
+  await node.limiter.close();
+
+  assert.match(node.losses.join(), /^The store has not received 400 units/);
+});
+
+// Order
+
+test("a reset just after the outage clears the units that were still to be sent", async () => {
+  const { limiter, store, timer, goDown, recover, countAllowed, used } = await startNode();
+  await goDown();
+  await countAllowed(400);
+  store.set("up");
+  await timer.advanceMs(60);
+
+  await limiter.reset(ada);
+  await recover();
+
+  assert.deepEqual(await used(), [0]);
+});
+
+test("the first check after the outage finds the units of its key", async () => {
+  const { limiter, store, timer, goDown, countAllowed } = await startNode();
+  await goDown();
+  await countAllowed(1_000);
+  store.set("up");
+  await timer.advanceMs(60);
+
+  assert.partialDeepStrictEqual(await limiter.check(ada), { allowed: false, source: "store" });
+});
+
+test("a list that another server denies leaves nothing in the backlog", async () => {
+  const node = await startNode({}, { cluster: true });
+  const bob = { ...ada, key: "bob" };
+  await node.limiter.check({ ...bob, cost: 1_000 });
+  await node.goDown("api", "another-key-of-the-same-server");
+
+  assert.equal((await node.limiter.check([ada, bob])).allowed, false);
+  assert.equal((await node.limiter.reserve([ada, bob])).allowed, false);
+  node.store.set("up", "a");
+  await node.recover();
+
+  assert.deepEqual(await node.used(), [0]);
+});
+
+test("a request with chargeDenied is charged although its denial is cached", async () => {
+  const { limiter, goDown, recover, countAllowed, used } = await startNode();
+  await countAllowed(1_001);
+  await goDown();
+
+  assert.equal((await limiter.check({ ...ada, cost: 50 }, { chargeDenied: true })).allowed, false);
+  await recover();
+
+  assert.deepEqual(await used(), [1_050]);
+});
