@@ -5,7 +5,6 @@
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
-import { addTo } from "../world/sums.ts";
 import {
   judgeCentral,
   judgeFallbacks,
@@ -35,8 +34,6 @@ export class BoundCheck {
   readonly #allowed: AllowedPart[] = [];
   /** The requests that nodes allowed by their own count, without the store. */
   readonly #fallbacks: AllowedPart[] = [];
-  /** By node and key, the number of requests that the store has decided. */
-  readonly #storeAnswers = new Map<string, number>();
   /** The units that `onStoreFailure` has allowed. */
   #degradedUnits = 0;
 
@@ -51,7 +48,6 @@ export class BoundCheck {
 
   answered(decided: DecidedRequest): void {
     const { allowed, source } = decided.decision;
-    if (source === "store") addTo(this.#storeAnswers, nameOfNodeAndKey(decided), 1);
     if (!allowed) return;
 
     switch (source) {
@@ -60,7 +56,7 @@ export class BoundCheck {
         break;
       case "fallback":
         this.#degradedUnits += decided.request.units;
-        this.#fallbacks.push(...this.#toAllowedParts(decided, this.#countedByFallback(decided)));
+        this.#fallbacks.push(...this.#toAllowedParts(decided, countedByFallback(decided)));
         break;
       default: {
         const isLocal = this.#setup.configuration.coordination === "local";
@@ -87,13 +83,6 @@ export class BoundCheck {
         isOnCredit,
       };
     });
-  }
-
-  /** Each answer of the store replaces the node's count of that key, and so begins a new group. */
-  #countedByFallback(decided: DecidedRequest): Counting {
-    const { group, atUs } = countedByNode(decided);
-    const answers = this.#storeAnswers.get(nameOfNodeAndKey(decided)) ?? 0;
-    return { group: `${group}, after ${answers} answers`, atUs };
   }
 
   /** The cluster begins a new group when the store has lost its data. */
@@ -143,6 +132,8 @@ function countedByNode({ node, generation }: DecidedRequest): Counting {
   return { group, atUs: node.clockUs };
 }
 
-function nameOfNodeAndKey({ node, request }: DecidedRequest): string {
-  return `${node.index} ${request.key}`;
+/** An answer that arrives in time may replace the node's count by the store's, and so begins a new group. */
+function countedByFallback(decided: DecidedRequest): Counting {
+  const { group, atUs } = countedByNode(decided);
+  return { group: `${group}, after ${decided.node.timelyAnswers} answers`, atUs };
 }

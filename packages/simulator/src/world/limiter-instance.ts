@@ -41,7 +41,9 @@ export class LimiterInstance {
     const { index, nodesOnStore, region, configuration, store, random } = options;
     const { coordination } = configuration;
     const usesStore = coordination === "central" || coordination === "hybrid";
-    this.connection = usesStore ? connect(store, index, process.run) : undefined;
+    this.connection = usesStore
+      ? connect(store, index, process.run, configuration.policy.timeoutMs)
+      : undefined;
     this.transport = configuration.gossip ? createTransport(options, process) : undefined;
 
     const telemetry: InternalTelemetry = {

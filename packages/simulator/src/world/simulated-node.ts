@@ -103,6 +103,11 @@ export class SimulatedNode {
     return this.#clock.steppedUs;
   }
 
+  /** Number of the store's answers that have arrived in time. */
+  get timelyAnswers(): number {
+    return this.#instance.connection?.countTimelyAnswers() ?? 0;
+  }
+
   get longestStopUs(): number {
     return this.#longestStopUs;
   }

@@ -26,6 +26,8 @@ const TIMEOUT_US = 1_000_000;
 export interface ConnectedStore extends RemoteStore {
   /** Returns when the store sent the latest response or refusal. Just after a decision arrives, that is its time. */
   lastResponseSentUs(): number;
+  /** Returns the number of answers that have arrived within `timeoutMs`. */
+  countTimelyAnswers(): number;
 }
 
 /**
@@ -36,8 +38,9 @@ export function connect(
   store: SimulatedStore,
   node: number,
   run: (callback: () => void) => void,
+  timeoutMs = TIMEOUT_US / 1_000,
 ): ConnectedStore {
-  const connection = new BatchingConnection(store, node, run);
+  const connection = new BatchingConnection(store, node, run, timeoutMs);
   const counts = new CountFeed();
   /** The response brings the states of the keys as they were after the operation. */
   const callScript = <T>(parts: readonly Part[], execute: () => T) => {
@@ -65,6 +68,7 @@ export function connect(
     connecting: () => undefined,
     nodeOf: () => "",
     lastResponseSentUs: () => connection.lastResponseSentUs,
+    countTimelyAnswers: () => connection.timelyAnswers,
     check: (part) => callScript([part], () => executeCheck(store, part)),
     peek: (part) =>
       callScript([part], () => fromStore(store.execute(({ memory }) => memory.peek(part)))),
@@ -115,13 +119,21 @@ interface SentBatch {
 
 class BatchingConnection {
   lastResponseSentUs = 0;
+  timelyAnswers = 0;
+  readonly #timeoutUs: number;
   readonly #store: SimulatedStore;
   readonly #node: number;
   readonly #run: (callback: () => void) => void;
   #lastBatch: SentBatch | undefined;
   readonly #lastArrivalUs: Record<Direction, number> = { request: 0, response: 0 };
 
-  constructor(store: SimulatedStore, node: number, run: (callback: () => void) => void) {
+  constructor(
+    store: SimulatedStore,
+    node: number,
+    run: (callback: () => void) => void,
+    timeoutMs: number,
+  ) {
+    this.#timeoutUs = 1_000 * timeoutMs;
     this.#store = store;
     this.#node = node;
     this.#run = run;
@@ -184,6 +196,7 @@ class BatchingConnection {
   #execute(batch: SentBatch): void {
     const deliveries = batch.operations.map(({ execute }) => execute());
     this.#respond(batch, () => {
+      if (this.#store.time.nowUs - batch.sentUs <= this.#timeoutUs) this.timelyAnswers += 1;
       for (const deliver of deliveries) deliver();
     });
   }

@@ -5,7 +5,6 @@ import { nameOfSmallest, partsOf } from "../../../ports/parts.ts";
 import type { Command, Outcome, Part } from "../../../ports/store.ts";
 import { reportCrossed } from "../../../ports/telemetry.ts";
 import { throwUnavailable } from "../fallback/failure-answers.ts";
-import type { LastCounts } from "../fallback/last-counts.ts";
 import type { GuardContext } from "../guard-context.ts";
 import { HEAVY, type QueuedKind } from "../queue/call-queue.ts";
 import type { Sender } from "./entries.ts";
@@ -15,7 +14,6 @@ type SenderContext = Omit<GuardContext, "fallback">;
 export class BacklogSender implements Sender {
   readonly isServerless: boolean;
   readonly #context: SenderContext;
-  readonly #lastCounts: LastCounts;
   /** The losses since the last warning. */
   #lost = { units: 0, changes: 0 };
   #warnedAt = Number.NEGATIVE_INFINITY;
@@ -30,8 +28,7 @@ export class BacklogSender implements Sender {
     fallback: throwUnavailable,
   };
 
-  constructor(context: SenderContext, lastCounts: LastCounts) {
-    this.#lastCounts = lastCounts;
+  constructor(context: SenderContext) {
     this.isServerless = context.store.isServerless;
     this.#context = context;
   }
@@ -79,11 +76,8 @@ export class BacklogSender implements Sender {
     for (const decision of decisions) reportCrossed(telemetry, decision ?? {});
     this.warnOfLossesIfDue();
 
-    for (const part of partsOf(command)) {
-      // If the store is only slow, each of these answers would give the node a new share of what is left.
-      if (part.policy.onStoreFailure === "share") this.#lastCounts.take(part);
-      // A refund, a reset or a settlement may allow a key that the store has denied.
-      if (command.kind !== "take") denials.drop(part.policy, part.key, clock.now());
-    }
+    // A refund, a reset or a settlement may allow a key that the store has denied.
+    if (command.kind === "take") return;
+    for (const { policy, key } of partsOf(command)) denials.drop(policy, key, clock.now());
   }
 }

@@ -58,6 +58,13 @@ export class Circuits {
     return this.#all.length > 0 && this.#all.every(({ isUnreachable }) => isUnreachable);
   }
 
+  /** Returns when a key's server last answered within the timeout of its policy; -Infinity if it never has. */
+  answeredAt({ policy, key }: Part): number {
+    const circuits = this.#byServer.get(this.#options.store.nodeOf(policy, key)) ?? [];
+    const timely = circuits.filter(({ timeoutMs }) => timeoutMs <= policy.timeoutMs);
+    return Math.max(...timely.map(({ answeredAt }) => answeredAt));
+  }
+
   /** Stops all probes for good, including those of circuits that are created later. */
   stop(): void {
     this.#isStopped = true;

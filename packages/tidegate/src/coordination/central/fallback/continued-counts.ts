@@ -25,6 +25,7 @@ import { advanceState } from "../../../stores/memory/key-steps.ts";
 import { clearEverything } from "../../../stores/memory/reset-key.ts";
 import { isShared } from "../../../stores/memory/tables/key-space.ts";
 import { stateAt } from "../../../stores/memory/tables/policy-tables.ts";
+import type { Circuits } from "../breaker/circuits.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
 
 /** One limit of a key in this node's memory. */
@@ -38,10 +39,13 @@ interface LocalCount {
 
 export class ContinuedCounts {
   readonly #node: ProcessNode;
+  readonly #circuits: Circuits;
   readonly #countNodes: (policy: Policy) => number;
 
-  constructor(node: ProcessNode, countNodes: (policy: Policy) => number) {
+  /** @param countNodes returns the number of nodes that have a policy. */
+  constructor(node: ProcessNode, circuits: Circuits, countNodes: (policy: Policy) => number) {
     this.#node = node;
+    this.#circuits = circuits;
     this.#countNodes = countNodes;
   }
 
@@ -55,13 +59,28 @@ export class ContinuedCounts {
     const owed = backlog.findOwedUnits(part);
     if (owed === undefined) return;
 
+    // A slow store still answers during an outage. Such an answer may only raise a count, or each one would hand the
+    // node a new share of what is left.
+    const healthyUntil = this.#circuits.answeredAt(part) + 1_000 * part.policy.timeoutMs;
+    const mayLower = last.receivedAt <= healthyUntil;
+
+    const keptLimits = new Set<string>();
     this.#change(last.policy, part.key, last.spans, (count, spans) => {
-      clearEverything(count.local, count.state);
-      chargeSpans(count.local, count.state, divideCount(count, spans));
+      const { local, state } = count;
+      const divided = divideCount(count, spans);
+      if (mayLower || sumOf(local, divided, state.now) > consumed(local, state)) {
+        clearEverything(local, state);
+        chargeSpans(local, state, divided);
+      } else {
+        keptLimits.add(local.id);
+      }
     });
+
     for (const { policy, spans } of owed) {
       this.#change(policy, part.key, spans, (count, ofLimit) => {
-        chargeSpans(count.local, count.state, stretch(ofLimit, slownessOf(count), count.state.now));
+        const { local, state } = count;
+        if (keptLimits.has(local.id)) return;
+        chargeSpans(local, state, stretch(ofLimit, slownessOf(count), state.now));
       });
     }
   }
@@ -106,7 +125,9 @@ export class ContinuedCounts {
     // In a full memory, the key may have to share a count with others.
     if (isShared(location)) return;
 
-    for (const [index, count] of listCounts(policy, local, stateAt(location, now)).entries()) {
+    const keyState = stateAt(location, now);
+    advanceState(local, keyState);
+    for (const [index, count] of listCounts(policy, local, keyState).entries()) {
       if (!isPermits(count.local)) visit(count, spans[index]!);
     }
     location.table.recountBytes(location.slot);
@@ -132,9 +153,7 @@ function divideCount(count: LocalCount, spans: readonly Span[]): readonly Span[]
   const { whole, local, state } = count;
   if (local === whole) return spans;
 
-  const wholeState = freshState([whole], state.now);
-  chargeSpans(whole, wholeState, spans);
-  const used = consumed(whole, wholeState);
+  const used = sumOf(whole, spans, state.now);
   if (used === 0) return [];
 
   // Like a share itself, the part of the rest is rounded down, but not to 0.
@@ -144,6 +163,13 @@ function divideCount(count: LocalCount, spans: readonly Span[]): readonly Span[]
 
   const scaled = scaleUnits(spans, factor);
   return isBucket(whole) ? stretch(scaled, factor * slownessOf(count), state.now) : scaled;
+}
+
+/** Returns the units in use that a limit would have with these spans. */
+function sumOf(limit: CompiledLimit, spans: readonly Span[], now: number): number {
+  const state = freshState([limit], now);
+  chargeSpans(limit, state, spans);
+  return consumed(limit, state);
 }
 
 /** Rounds the running total, so that many small spans keep their sum. */

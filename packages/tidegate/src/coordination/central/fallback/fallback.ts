@@ -9,7 +9,6 @@
 
 import type { Decision } from "../../../decisions/decision.ts";
 import { ownCopy } from "../../../policy/counted-key.ts";
-import type { Policy } from "../../../policy/policy.ts";
 import type { SteadyClock } from "../../../ports/clock.ts";
 import { hasOnlyPermits, mayBeRecorded, nameOfPart } from "../../../ports/parts.ts";
 import type {
@@ -25,17 +24,16 @@ import { MAX_QUEUE_MS } from "../../../ports/timer.ts";
 import type { Change, Charge, Entry, Sender, TakeWithId } from "../backlog/entries.ts";
 import { OwedUnits } from "../backlog/owed-units.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
-import { ContinuedCounts } from "./continued-counts.ts";
+import type { ContinuedCounts } from "./continued-counts.ts";
 import type { FailureAnswers } from "./failure-answers.ts";
 import { countsInMemory } from "./fallback-counts.ts";
 
 export interface FallbackOptions {
   readonly answers: FailureAnswers;
+  readonly counts: ContinuedCounts;
   readonly node: ProcessNode;
   readonly sender: Sender;
   readonly clock: SteadyClock;
-  /** Returns the number of nodes that have a policy. */
-  readonly countNodes: (policy: Policy) => number;
 }
 
 /** Belongs to a call that the store may have run. The fallback adds its charges, for the call's late result. */
@@ -43,11 +41,9 @@ export type Doubt = Charge[];
 
 export class Fallback {
   readonly #options: FallbackOptions;
-  readonly #counts: ContinuedCounts;
 
   constructor(options: FallbackOptions) {
     this.#options = options;
-    this.#counts = new ContinuedCounts(options.node, options.countNodes);
   }
 
   // Requests
@@ -178,7 +174,7 @@ export class Fallback {
 
   #catchUp(parts: readonly Part[]): void {
     for (const part of parts) {
-      if (countsInMemory(part.policy)) this.#counts.catchUp(part);
+      if (countsInMemory(part.policy)) this.#options.counts.catchUp(part);
     }
   }
 
@@ -222,7 +218,7 @@ export class Fallback {
     if (!keepsId && node.backlog.trySubtract(sender, part)) return;
 
     this.#addChange({ kind: "give", part: copyOf(part), takenAt }, part, {
-      ends: this.#counts.findEndsOfRefund(part),
+      ends: this.#options.counts.findEndsOfRefund(part),
       record: keepsId ? record : undefined,
       resendUntil: mayHaveRun ? this.#lastResendOf(record!.ttlUs) : undefined,
     });
@@ -241,7 +237,7 @@ export class Fallback {
   }
 
   #toOwed(part: Part): OwedUnits {
-    return new OwedUnits(copyOf(part), this.#counts.findEndsOfCharge(part));
+    return new OwedUnits(copyOf(part), this.#options.counts.findEndsOfCharge(part));
   }
 
   /** For a call that has just timed out. Its record began when it was sent, which may be a while ago. */

@@ -21,6 +21,12 @@ const COUNT_BYTES = 200;
 /** No unit counts for longer than this many windows. A bucket in debt and a sliding window need two. */
 const RETAINED_WINDOWS = 2;
 
+export interface LastAnswer {
+  readonly policy: Policy;
+  readonly spans: KeySpans;
+  readonly receivedAt: number;
+}
+
 interface LastCount {
   readonly key: string;
   /** The limits of the answer, which may be those of a plan or an override. */
@@ -78,7 +84,7 @@ export class LastCounts implements CountListener {
   }
 
   /** Removes a key's count, and returns it on this node's clock. Undefined if no answer has come since the last call. */
-  take({ policy, key }: Part): { policy: Policy; spans: KeySpans } | undefined {
+  take({ policy, key }: Part): LastAnswer | undefined {
     const table = this.#tables.get(policy.name);
     const count = table?.counts.get(key);
     if (table === undefined || count === undefined) return undefined;
@@ -89,7 +95,7 @@ export class LastCounts implements CountListener {
     const spans = mapLimits(count.policy.limits, stateOf(count, storeNow), (limit, state) =>
       shiftSpans(spansOf(limit, state), nodeAheadUs),
     );
-    return { policy: count.policy, spans };
+    return { policy: count.policy, spans, receivedAt: count.numbers[NODE_TIME]! };
   }
 
   /** Returns undefined for a policy that does not count during an outage. */
