@@ -56,7 +56,7 @@ export class BoundCheck {
         break;
       case "fallback":
         this.#degradedUnits += decided.request.units;
-        this.#fallbacks.push(...this.#toAllowedParts(decided, countedByNode(decided)));
+        this.#fallbacks.push(...this.#toAllowedParts(decided, countedByFallback(decided)));
         break;
       default: {
         const isLocal = this.#setup.configuration.coordination === "local";
@@ -130,4 +130,10 @@ export class BoundCheck {
 function countedByNode({ node, generation }: DecidedRequest): Counting {
   const group = `node ${node.index}, generation ${generation}, clock step ${node.clockSteps}`;
   return { group, atUs: node.clockUs };
+}
+
+/** An answer that arrives in time may replace the node's count by the store's, and so begins a new group. */
+function countedByFallback(decided: DecidedRequest): Counting {
+  const { group, atUs } = countedByNode(decided);
+  return { group: `${group}, after ${decided.node.timelyAnswers} answers`, atUs };
 }
