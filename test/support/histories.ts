@@ -45,6 +45,7 @@ type KeyAct =
   | "reserve"
   | "settle"
   | "named" // Checks under an id.
+  | "served" // Hands back units of an outage, under the id of a reservation.
   | "borrow"; // Takes units with a receipt, or gives back some of an earlier take.
 
 type PermitAct = "acquire" | "release" | "extend";
@@ -184,6 +185,13 @@ export function historyArbitrary(
       ? stepsArbitrary([...acts, ...extendedActs], extendedCostArbitrary)
       : stepsArbitrary(acts, costArbitrary),
   });
+}
+
+/** Turns the checks of every second `id` into units that a node hands back after an outage. */
+export function withServed(histories: fc.Arbitrary<History>): fc.Arbitrary<History> {
+  const toServed = (step: Step): Step =>
+    step.act === "check" && step.id % 2 === 1 ? { ...step, act: "served" } : step;
+  return histories.map((history) => ({ ...history, steps: history.steps.map(toServed) }));
 }
 
 /** Many takes and refunds of one key, out of order. Other histories rarely have enough of them. */

@@ -57,6 +57,8 @@ export function operationOf(step: Step, index: number): Operation {
       return onKey((part) => ({ kind: "settle", parts: [{ ...part, used: cost }], id: `r${id}` }));
     case "named":
       return onKey(checkWithIdCommand);
+    case "served":
+      return onKey((part) => servedCommand(part, id, index));
     case "borrow":
       return (side) => side.borrow(step, index);
 
@@ -116,6 +118,25 @@ function refundCommand(part: Part, id: number): Command {
 function reserveCommand(part: Part, id: number): Command {
   const record = { id: `r${id}`, ttlUs: RESERVATION_US, holds: true };
   return { kind: "take", parts: [part], record, receiptUs: RESERVATION_US };
+}
+
+/** When the two spans of a limit end, in windows from now. The index of the step chooses a pair. */
+const SERVED_ENDS = [
+  [0.3, 1],
+  [-0.6, 0.1],
+  [0.9, 1.7],
+  [-1.4, -0.2],
+  [0.5, 2],
+];
+
+function servedCommand(part: Part, id: number, index: number): Command {
+  const ends = SERVED_ENDS[index % SERVED_ENDS.length]!;
+  const spans = part.policy.limits.map(({ windowUs }) =>
+    ends.map((end) => ({ units: Math.ceil(part.cost / 2), until: Math.round(end * windowUs) })),
+  );
+  const record = { id: `r${id}`, ttlUs: RESERVATION_US, holds: true };
+  const served = { spans: [spans], now: 0 };
+  return { kind: "take", parts: [part], record, receiptUs: RESERVATION_US, served };
 }
 
 /** Costs 0 to 2, so that an id often comes again with the same request. */

@@ -30,7 +30,7 @@ const MAX_TIMERS_PER_CALL = 10_000;
 const COUNT_ROW = /^[kcrw]:/;
 
 /** A store, and a function that waits until it has answered every call. */
-interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
+export interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
   readonly store: TestStore | undefined;
   readonly idle: () => Promise<void>;
 }
@@ -81,6 +81,7 @@ export function inRedis(server: () => RedisServer) {
     // The ping that opens a connection writes a key of its own, and must not count as the write of a peek.
     await send(() => redis.connecting());
     const store = asShared({
+      counts: redis.counts,
       check: (part) => send(() => redis.check(part)),
       peek: (part) => send(() => redis.peek(part)),
       run: (command) => send(() => redis.run(command)),
@@ -185,7 +186,7 @@ function createTransports(addresses: readonly string[]): Transport[] {
 }
 
 /** Waits for a call, and moves the clock from timer to timer as long as the call waits for one. */
-async function advanceUntilDone<Result>(
+export async function advanceUntilDone<Result>(
   call: Promise<Result>,
   timer: ManualTimer,
   idle: Backend["idle"],

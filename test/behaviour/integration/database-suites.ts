@@ -9,6 +9,7 @@ import {
   BUSY_REFUNDS,
   CHANGING_LIMITS,
   historyArbitrary,
+  withServed,
 } from "tidegate-test-support/histories";
 import { type ComparedStore, holdEqual } from "tidegate-test-support/hold-equal";
 import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
@@ -31,6 +32,7 @@ const HISTORIES = {
   ),
   refunds: withSomeEdges(withPlainLists(BUSY_REFUNDS)),
   "changing limits": withSomeEdges(withLists(CHANGING_LIMITS)),
+  "units of an outage": withServed(CHANGING_LIMITS),
   waiters: withSomeEdges(withWaiters(CHANGING_LIMITS)),
 };
 

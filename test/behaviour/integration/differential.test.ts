@@ -13,6 +13,7 @@ import {
   BUSY_REFUNDS,
   CHANGING_LIMITS,
   historyArbitrary,
+  withServed,
 } from "tidegate-test-support/histories";
 import { holdEqual } from "tidegate-test-support/hold-equal";
 import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
@@ -81,6 +82,16 @@ test("memory and Redis give waiters the same turns", { skip: withoutRedis }, asy
     await holdEqual(server, withSomeEdges(withWaiters(histories)), { numRuns: sized(200, 10) });
   const paces = withWaiters(historyArbitrary("leaky-bucket", WITH_RESTARTS));
   await holdEqual(server, withSomeEdges(paces), { numRuns: 30 });
+});
+
+test("memory and Redis charge the units of an outage alike", {
+  skip: withoutRedis,
+}, async (context) => {
+  const server = await startOwnRedis(context);
+  for (const algorithm of ALGORITHMS.filter((name) => name !== "concurrency")) {
+    const histories = withServed(historyArbitrary(algorithm, WITH_RESTARTS));
+    await holdEqual(server, histories, { numRuns: sized(500, 10) });
+  }
 });
 
 for (const algorithm of ALGORITHMS) {

@@ -1,11 +1,13 @@
 // The rules that several faults of the suite share: those of an outage, and of lost data.
 //
 // In an outage, checks fail open and are not counted, other calls reject, and the node warns once with the reason.
-// After the repair, the node reports that the store is back, and uses it again.
+// After the repair, the node reports that the store is back, and uses it again. A node that counts in its memory
+// continues the store's count, and hands its changes back.
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
 import { unhurried } from "tidegate-test-support/patient";
 import { blockProcess } from "./busy-start.ts";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
@@ -67,6 +69,17 @@ export async function countsAlone(node: Node): Promise<void> {
   await node.limiter.close();
 }
 
+/** With 10 units left before the outage, a node allows just those, and then refunds 4. */
+async function continuesCount({ limiter }: Node): Promise<void> {
+  const quota = { policy: "api", key: "quota" } as const;
+
+  // This check may time out. With an id, it can be sent again nevertheless.
+  const last = await limiter.check({ ...quota, cost: 10 }, { id: "last" });
+  assert.partialDeepStrictEqual(last, { allowed: true, source: "fallback" });
+  assert.equal((await limiter.peek(quota)).allowed, false);
+  assert.equal((await limiter.refund({ ...quota, cost: 4 })).remaining, 4);
+}
+
 /** The store has failed before the node first connects. */
 export async function outageAtStart(scene: Scene, cause: () => Promise<Outage>): Promise<void> {
   const outage = await cause();
@@ -80,8 +93,17 @@ export async function outageLater(scene: Scene, cause: () => Promise<Outage>): P
   await node.check("before", 5);
   assert.equal(await node.used("before"), 5);
 
-  await survives(node, await cause());
+  const counting = scene.open({ onStoreFailure: "local" });
+  await counting.ready();
+  await counting.check("quota", LIMIT - 10);
+
+  const { reason, repair } = await cause();
+  const continuing = continuesCount(counting);
+  await survives(node, { reason, repair: () => continuing.finally(repair) });
   assert.equal(await node.used("before"), 5);
+  // The peek also carries the backlog of a serverless store, which has no timers.
+  await eventually(async () => assert.equal(await counting.used("quota"), LIMIT - 4));
+  assert.equal(await node.used("quota"), LIMIT - 4);
   assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
 }
 

@@ -15,3 +15,19 @@ export interface Span {
 export function reachesWindow({ until }: Span, start: number, end: number): boolean {
   return until - start > end - until;
 }
+
+/** Returns spans that at each instant have as many units in use as the fuller of two lists. */
+export function maxOfSpans(first: readonly Span[], second: readonly Span[]): Span[] {
+  const latestFirst = [first, second]
+    .flatMap((spans, side) => spans.map((span) => ({ ...span, side })))
+    .sort((a, b) => b.until - a.until);
+
+  // Going back in time, the units in use only grow.
+  const inUse = [0, 0];
+  const merged = latestFirst.map(({ units, until, side }) => {
+    const before = Math.max(...inUse);
+    inUse[side]! += units;
+    return { units: Math.max(...inUse) - before, until };
+  });
+  return merged.reverse();
+}

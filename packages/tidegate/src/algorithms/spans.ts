@@ -6,7 +6,7 @@ import { DAY_US } from "../platform/time-units.ts";
 import { chargeSpanCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { advance, type CompiledLimit, consumed, resetAfterUs } from "./dispatch.ts";
 import { chargeSpanFixedWindow } from "./fixed-window/arithmetic.ts";
-import { chargeSpanSlidingLog, estimateSpansOfSlidingLog } from "./sliding-log/arithmetic.ts";
+import { chargeSpanSlidingLog, spansOfSlidingLog } from "./sliding-log/arithmetic.ts";
 import { chargeSpanSlidingWindow, spansOfSlidingWindow } from "./sliding-window/arithmetic.ts";
 import type { Span } from "./span.ts";
 import type { State } from "./state/state.ts";
@@ -15,7 +15,7 @@ import { chargeSpanTokenBucket } from "./token-bucket/arithmetic.ts";
 /** The spans of one key, by limit. Those of a limit are in the order of their ends. */
 export type KeySpans = readonly (readonly Span[])[];
 
-/** Returns the units in use, without permits. It reads only the numbers of a state, and not its entries. */
+/** Returns the units in use, without permits. For a log without its entries, as in a store's answer, they are an estimate. */
 export function spansOf(limit: CompiledLimit, state: State): Span[] {
   switch (limit.algorithm) {
     case "concurrency":
@@ -23,7 +23,7 @@ export function spansOf(limit: CompiledLimit, state: State): Span[] {
     case "sliding-window":
       return spansOfSlidingWindow(limit, state);
     case "sliding-log":
-      return estimateSpansOfSlidingLog(limit, state);
+      return spansOfSlidingLog(limit, state);
     default:
       return [{ units: consumed(limit, state), until: state.now + resetAfterUs(limit, state) }];
   }

@@ -56,8 +56,15 @@ export class GuardedChecks {
     if (decision !== undefined) return decision;
 
     const { fallback } = this.#context;
-    if (fallback.hasBacklog) fallback.sendAhead([part]);
+    const flushed = fallback.hasBacklog ? fallback.sendAhead([part]) : undefined;
+    if (flushed === undefined) return this.#send(check);
+    return flushed.then((isFlushed) =>
+      isFlushed ? this.#send(check) : this.#decideInOutage(check),
+    );
+  }
 
+  #send(check: RoutedCheck): Promise<Decision> {
+    const { part } = check;
     const weight = part.policy.plain ? LIGHT : HEAVY;
     return check.circuit.channel.send(this.#queuedKind, check, weight, part.maxQueueMs);
   }

@@ -57,8 +57,14 @@ export class GuardedTakes {
     if (outcome !== undefined) return outcome;
 
     const { fallback } = this.#context;
-    if (fallback.hasBacklog) fallback.sendAhead(take.parts);
+    const flushed = fallback.hasBacklog ? fallback.sendAhead(take.parts) : undefined;
+    if (flushed === undefined) return this.#send(take, circuit);
+    return flushed.then((isFlushed) =>
+      isFlushed ? this.#send(take, circuit) : this.#decideInOutage(take, circuit),
+    );
+  }
 
+  #send(take: TakeCommand, circuit: Circuit): Promise<Outcome> {
     const tracked = new TrackedTake(take, circuit, this.#takeContext);
     const weight = HEAVY * take.parts.length;
     return circuit.channel.send(this.#queuedKind, tracked, weight, take.parts[0]?.maxQueueMs);

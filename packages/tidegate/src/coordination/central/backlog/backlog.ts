@@ -75,6 +75,11 @@ export class Backlog {
     return this.queueOf(entry.parts[0]!)?.entries.includes(entry) ?? false;
   }
 
+  hasRefundOrReset(part: Part): boolean {
+    const entries = this.queueOf(part)?.entries ?? [];
+    return entries.some((entry) => entry.kind === "change" && entry.command.kind !== "settle");
+  }
+
   /** Returns the units that a key owes; undefined if it has a change too, so that they do not simply add up. */
   findOwedUnits(part: Part): OwedUnits[] | undefined {
     const entries = this.queueOf(part)?.entries ?? [];

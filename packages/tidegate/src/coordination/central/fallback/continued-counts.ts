@@ -13,8 +13,8 @@ import {
   resetAfterUs,
   windowEnd,
 } from "../../../algorithms/dispatch.ts";
-import type { Span } from "../../../algorithms/span.ts";
-import { chargeSpans, type KeySpans } from "../../../algorithms/spans.ts";
+import { maxOfSpans, type Span } from "../../../algorithms/span.ts";
+import { chargeSpans, type KeySpans, spansOf } from "../../../algorithms/spans.ts";
 import { periodStartOf } from "../../../algorithms/state/holds.ts";
 import { freshState } from "../../../algorithms/state/key-state.ts";
 import { type State, stateOfLimit } from "../../../algorithms/state/state.ts";
@@ -61,47 +61,37 @@ export class ContinuedCounts {
 
     // A slow store still answers during an outage. Such an answer may only raise a count, or each one would hand the
     // node a new share of what is left.
+    const { key } = part;
     const healthyUntil = this.#circuits.answeredAt(part) + 1_000 * part.policy.timeoutMs;
-    const mayLower = last.receivedAt <= healthyUntil;
+    const floor =
+      last.receivedAt > healthyUntil
+        ? this.#read(last.policy, key).map(({ local, state }) => spansOf(local, state))
+        : undefined;
 
-    const keptLimits = new Set<string>();
-    this.#change(last.policy, part.key, last.spans, (count, spans) => {
-      const { local, state } = count;
-      const divided = divideCount(count, spans);
-      if (mayLower || sumOf(local, divided, state.now) > consumed(local, state)) {
-        clearEverything(local, state);
-        chargeSpans(local, state, divided);
-      } else {
-        keptLimits.add(local.id);
-      }
-    });
-
-    for (const { policy, spans } of owed) {
-      this.#change(policy, part.key, spans, (count, ofLimit) => {
-        const { local, state } = count;
-        if (keptLimits.has(local.id)) return;
-        chargeSpans(local, state, stretch(ofLimit, slownessOf(count), state.now));
-      });
-    }
+    this.#change(last.policy, key, last.spans, (count, spans) =>
+      replace(count, divideCount(count, spans)),
+    );
+    for (const { policy, spans } of owed) this.#change(policy, key, spans, addOwed);
+    if (floor !== undefined) this.#change(last.policy, key, floor, raiseTo);
   }
 
   /** Returns, by limit, the instant until which the units count that a key has just been charged in memory. */
-  findEndsOfCharge(part: Part): number[] {
-    return this.#read(part).map((count) => {
+  findEndsOfCharge({ policy, key }: Part): number[] {
+    return this.#read(policy, key).map((count) => {
       const { local, state } = count;
       return state.now + Math.ceil(resetAfterUs(local, state) / slownessOf(count));
     });
   }
 
   /** Returns, by limit, the instant by which all units that a key has used so far have returned by themselves. */
-  findEndsOfRefund(part: Part): number[] {
-    return this.#read(part).map(({ whole, local, state }) => {
+  findEndsOfRefund({ policy, key }: Part): number[] {
+    return this.#read(policy, key).map(({ whole, local, state }) => {
       const hasPeriods = periodStartOf(local, state) !== undefined;
       return hasPeriods ? windowEnd(local, state) : state.now + whole.windowUs;
     });
   }
 
-  #read({ policy, key }: Part): LocalCount[] {
+  #read(policy: Policy, key: string): LocalCount[] {
     const { memory } = this.#node;
     const local = this.#toLocal(policy);
     const keyState = memory.keys.read(local, key, memory.now());
@@ -148,12 +138,28 @@ function listCounts(whole: Policy, local: Policy, keyState: State): LocalCount[]
   }));
 }
 
+function replace({ local, state }: LocalCount, spans: readonly Span[]): void {
+  clearEverything(local, state);
+  chargeSpans(local, state, spans);
+}
+
+function addOwed(count: LocalCount, spans: readonly Span[]): void {
+  const { local, state } = count;
+  chargeSpans(local, state, stretch(spans, slownessOf(count), state.now));
+}
+
+function raiseTo(count: LocalCount, floor: readonly Span[]): void {
+  replace(count, maxOfSpans(spansOf(count.local, count.state), floor));
+}
+
 /** Scales the store's count down to a share, so that the node gets its part of the units that are left. */
 function divideCount(count: LocalCount, spans: readonly Span[]): readonly Span[] {
   const { whole, local, state } = count;
   if (local === whole) return spans;
 
-  const used = sumOf(whole, spans, state.now);
+  const wholeState = freshState([whole], state.now);
+  chargeSpans(whole, wholeState, spans);
+  const used = consumed(whole, wholeState);
   if (used === 0) return [];
 
   // Like a share itself, the part of the rest is rounded down, but not to 0.
@@ -163,13 +169,6 @@ function divideCount(count: LocalCount, spans: readonly Span[]): readonly Span[]
 
   const scaled = scaleUnits(spans, factor);
   return isBucket(whole) ? stretch(scaled, factor * slownessOf(count), state.now) : scaled;
-}
-
-/** Returns the units in use that a limit would have with these spans. */
-function sumOf(limit: CompiledLimit, spans: readonly Span[], now: number): number {
-  const state = freshState([limit], now);
-  chargeSpans(limit, state, spans);
-  return consumed(limit, state);
 }
 
 /** Rounds the running total, so that many small spans keep their sum. */

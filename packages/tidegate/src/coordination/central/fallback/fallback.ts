@@ -154,10 +154,16 @@ export class Fallback {
 
   // The way back to the store
 
-  /** Call it before a request goes to the store, so that the units that its keys owe arrive first. */
-  sendAhead(parts: readonly Part[]): void {
+  /**
+   * Call it before a request goes to the store, so that the backlog of its keys arrives first. The request need not
+   * wait for charges. But it must not overtake a refund or a reset, and then gets the result of flush() to wait for.
+   */
+  sendAhead(parts: readonly Part[]): Promise<boolean> | undefined {
     const { node, sender } = this.#options;
+    if (parts.some((part) => node.backlog.hasRefundOrReset(part))) return this.flush(parts);
+
     node.repayment.sendAhead(sender, parts);
+    return undefined;
   }
 
   get hasBacklog(): boolean {
