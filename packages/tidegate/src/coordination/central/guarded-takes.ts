@@ -124,7 +124,9 @@ export class GuardedTakes {
     this.#dropRefutedDenials(take, outcome, sentAt);
 
     // A recorded denial may be old, and that of a waiter may only mean that another waiter goes first.
-    const mayBeCached = !decision.allowed && !mayBeRecorded(take) && !take.waiter;
+    // The denial of a cancelled take counts as a replay, and says nothing about its key either.
+    const isRecorded = mayBeRecorded(take) || outcome.isReplay;
+    const mayBeCached = !decision.allowed && !isRecorded && !take.waiter;
     if (!mayBeCached) return;
 
     for (const [index, { policy, key, cost }] of take.parts.entries()) {
