@@ -466,8 +466,8 @@ local commandAt = 2
 while policyAtByKey2 and list[commandAt] == 'T' do
   local argumentsAt, argumentCount = commandAt + 3 + 3 * list[commandAt + 1], list[commandAt + 2]
   local take_partsAt, take_nextCommandAt, take_recordPosition, take_recordedParts = commandAt + 3, argumentsAt + argumentCount, argumentCount > 0 and list[argumentsAt + 3], ''
-  local isRetry = take_recordPosition and values[take_recordPosition]
-  if isRetry then break end
+  local hasRecordOrTombstone = take_recordPosition and values[take_recordPosition]
+  if hasRecordOrTombstone then break end
   local replyLength, isTaken = length, true
   local writes, slot = { nil, nil, nil, nil, nil, nil }, 0
   length = length + 1
@@ -984,9 +984,9 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 79 then
+    if n <= 80 then
       if n <= 47 then
         if n <= 31 then
           if n <= 23 then
@@ -1000,7 +1000,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[106](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[108](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1051,9 +1051,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[91](position, cost) -- checkOnce
+                              F[93](position, cost) -- checkOnce
                             end
-                          elseif costs then F[91](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[93](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1066,28 +1066,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[75] -- Settle.run
+                          run = F[76] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[142] -- TakeOrCharge.run
+                          run = F[144] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
                           run = F[53] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[102] -- Give.run
+                          run = F[104] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[126] -- ResetKey.run
+                          run = F[128] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[92] -- blockKey
+                          run = F[94] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[144] -- Usage.run
+                          run = F[146] -- Usage.run
                           break
                         end
-                        run = F[93] -- peekKeys
+                        run = F[95] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1104,9 +1104,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[104](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[106](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[105](levelsBefore, F[104](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[107](levelsBefore, F[106](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1116,7 +1116,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[110](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[112](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1125,7 +1125,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[124](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[126](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1297,7 +1297,7 @@ if nextKey or list and list[commandAt] then
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
                         local mark = units and key.states[index][limit.algorithm.mark] or 0
-                        if details.refunds and limit.isTokenBucket then mark = F[120](details.refunds[index], mark) end -- Refunds.issueMark
+                        if details.refunds and limit.isTokenBucket then mark = F[122](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1360,22 +1360,27 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   F[9] = function(parts, ...) -- Take.run
-                    local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter
+                    local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_tombstone
                     repeat
-                      local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter = ...
+                      local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter, tombstoneAt = ...
                       if not permit then
-                        options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
+                        options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[70](position, ttlUs, request, hash), isReservation, waiter and F[113](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[70](position, ttlUs, request, hash), isReservation, waiter and F[115](waiter), tombstoneAt and values[tombstoneAt] and F[77](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
+                    if options_tombstone == 'cancelled' then
+                      F[82](3, now + 1000) -- pushRetryStatus
+                      F[80](parts) -- Answers.pushPeeks
+                      return
+                    elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[82](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[84](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[83](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[85](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays
@@ -1387,7 +1392,7 @@ if nextKey or list and list[commandAt] then
                         local key = changed[position] or F[3](position, false) -- KeyReader.read
                         changed[position] = key
                         local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
-                        if options_waiter and not (delay and delay.waitUs > 0) then delay = F[76](options_waiter, index, delay) end -- yieldToOlder
+                        if options_waiter and not (delay and delay.waitUs > 0) then delay = F[78](options_waiter, index, delay) end -- yieldToOlder
                         if delay then
                           delays2 = delays2 or {}
                           delays2[index] = delay
@@ -1441,7 +1446,7 @@ if nextKey or list and list[commandAt] then
                                   end
                                   addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                                 until true
-                                local total = addition and F[143](key, addition) -- Tallies.add
+                                local total = addition and F[145](key, addition) -- Tallies.add
                                 if addition == nil or total > limit.capacity then isCertain = true end
                               end
                             end
@@ -1455,7 +1460,7 @@ if nextKey or list and list[commandAt] then
                             local delay = delays2[index] or { waitUs = 0 }
                             delay.blockedUs = caller.blockedUs
                             if blockUs > 0 and caller.hasCertainExcess then
-                              F[111](key, blockUs) -- Metadata.block
+                              F[113](key, blockUs) -- Metadata.block
                               delay.blockedUs = blockUs
                             end
                             delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -1463,12 +1468,12 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       end
-                      waitUs, delays = F[77](parts, delays2), delays2 -- longestWait
+                      waitUs, delays = F[79](parts, delays2), delays2 -- longestWait
                     until true
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[114](queue) -- readOldest
+                        local oldest = F[116](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1539,7 +1544,7 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[115](options_waiter, index) -- OldestWaiters.isBehind
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[117](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1568,7 +1573,7 @@ if nextKey or list and list[commandAt] then
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[112](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[114](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1580,7 +1585,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[72](reference.position, head .. encodedParts, ttlUs) -- storeRecord
+                  F[73](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1624,7 +1629,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[123](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[125](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -2307,7 +2312,7 @@ if nextKey or list and list[commandAt] then
                               part2 = likely
                               break
                             end
-                            parts.byKeyName = parts.byKeyName or F[74](parts) -- indexByKeyName
+                            parts.byKeyName = parts.byKeyName or F[75](parts) -- indexByKeyName
                             part2 = parts.byKeyName[keyName]
                           until true
                           if part2 and record_status == 'A' then
@@ -2401,7 +2406,7 @@ if nextKey or list and list[commandAt] then
                         found = 2
                         break
                       end
-                      F[73](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                      F[74](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                       found = isPermitLost and 2 or 1
                     until true
                     if outcome == 0 or found == 2 then outcome = found end
@@ -2466,7 +2471,7 @@ if nextKey or list and list[commandAt] then
                 repeat
                   local offset = 1
                   if string.sub(key.value, 1, #'!') == '!' then
-                    offset = F[108](key) -- readBlockAndInactive
+                    offset = F[110](key) -- readBlockAndInactive
                     if not offset then
                       rulesAt = nil
                       break
@@ -2477,7 +2482,7 @@ if nextKey or list and list[commandAt] then
                     rulesAt = offset
                     break
                   end
-                  F[107](key).choice = choice -- unshare
+                  F[109](key).choice = choice -- unshare
                   rulesAt = rulesAt2
                 until true
                 if not rulesAt then return false end
@@ -2487,7 +2492,7 @@ if nextKey or list and list[commandAt] then
                 if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
                   states, ledgerAt = F[56](policy, value, statesAt) -- readStates
                 else
-                  states, ledgerAt = F[90](key, rulesAt) -- ChangedLimits.carryOver
+                  states, ledgerAt = F[92](key, rulesAt) -- ChangedLimits.carryOver
                 end
                 if not states then return false end
                 key.states = states
@@ -2540,7 +2545,7 @@ if nextKey or list and list[commandAt] then
         else
           F[63] = function(key, action, id) -- runOnInactive
             local isHeld = false
-            local inactive = F[109](key) -- Metadata.loadInactive
+            local inactive = F[111](key) -- Metadata.loadInactive
             for _2, count in ipairs(inactive) do
               if count.limit.kind == 'concurrency' then
                 local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -2600,33 +2605,47 @@ if nextKey or list and list[commandAt] then
             return { position = position, ttlUs = ttlUs, request = request, hash = hash }
           end
         else
-          F[71] = function(record) -- Records.isRefund
-            return string.sub(record.request, 1, 1) == '-'
+          F[71] = function(position) -- Records.read
+            local value = values[position]
+            if not value then return nil end
+            local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+            if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
+            if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then return nil end
+            local missingBytes = partsAt + partsBytes - (#value + 1)
+            if missingBytes % 8 ~= 0 then return nil end
+            if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+            return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
           end
         end
       elseif n <= 75 then
         if n <= 73 then
           if n <= 72 then
-            F[72] = function(position, value, ttlUs) -- storeRecord
+            F[72] = function(record) -- Records.isRefund
+              return string.sub(record.request, 1, 1) == '-'
+            end
+          else
+            F[73] = function(position, value, ttlUs) -- Records.store
               values[position] = value
               call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
             end
-          else
-            F[73] = function(position, status, ends) -- Records.setStatusAndEnd
-              local rest = string.sub(values[position], 10)
-              F[72](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
-            end
           end
         elseif n <= 74 then
-          F[74] = function(parts) -- indexByKeyName
+          F[74] = function(position, status, ends) -- Records.setStatusAndEnd
+            local rest = string.sub(values[position], 10)
+            F[73](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+          end
+        else
+          F[75] = function(parts) -- indexByKeyName
             local byName = {}
             for _2, part in ipairs(parts) do
               byName[KEYS[part.position]] = part
             end
             return byName
           end
-        else
-          F[75] = function(parts, permitId) -- Settle.run
+        end
+      elseif n <= 77 then
+        if n <= 76 then
+          F[76] = function(parts, permitId, tombstone) -- Settle.run
             local isDone = false
             for index = 1, #parts do
               local position = parts[index].recordPosition
@@ -2676,7 +2695,7 @@ if nextKey or list and list[commandAt] then
                           part = likely
                           break
                         end
-                        parts.byKeyName = parts.byKeyName or F[74](parts) -- indexByKeyName
+                        parts.byKeyName = parts.byKeyName or F[75](parts) -- indexByKeyName
                         part = parts.byKeyName[keyName]
                       until true
                       if part and isOpen then
@@ -2734,7 +2753,7 @@ if nextKey or list and list[commandAt] then
                                 local marks2, lacking2
                                 repeat
                                   local zeros = string.rep('\000', 512)
-                                  local oldCounts = F[94](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                  local oldCounts = F[96](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                   if not oldCounts then
                                     marks2, lacking2 = nil
                                     break
@@ -2763,13 +2782,13 @@ if nextKey or list and list[commandAt] then
                                     end
                                     oldMarks, oldLacking = marks3, nil
                                   until true
-                                  F[133](policy) -- Rules.nameLimits
-                                  local kept = F[141](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                  F[135](policy) -- Rules.nameLimits
+                                  local kept = F[143](oldCounts, policy.limits) -- SameLimit.keptCounts
                                   local marks3, lacking3 = {}, {}
                                   for index3, limit in ipairs(policy.limits) do
                                     local count2 = kept[index3]
                                     if count2 then
-                                      marks3[index3] = F[116](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                      marks3[index3] = F[118](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                       lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                     else
                                       marks3[index3], lacking3[index3] = 0, cost
@@ -2825,7 +2844,7 @@ if nextKey or list and list[commandAt] then
                                     local limit2, state2 = key.limits[index3], key.states[index3]
                                     local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                     local fullAt = state2[1] > now and state2[1] or now
-                                    local newestMark = refunds and F[119](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                    local newestMark = refunds and F[121](refunds, fullAt) or fullAt -- Refunds.positionOf
                                     local returnsAt
                                     repeat
                                       if mark and refunds then
@@ -2842,7 +2861,7 @@ if nextKey or list and list[commandAt] then
                                     local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                     if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                                       local hasMark = mark and mark ~= 2 ^ 1024
-                                      key.ledger.refunds = key.ledger.refunds or F[123](key, '') -- Refunds.decode
+                                      key.ledger.refunds = key.ledger.refunds or F[125](key, '') -- Refunds.decode
                                       do
                                         local refunds2 = key.ledger.refunds[index3]
                                         local position3 = hasMark and mark or newestMark - givenUs
@@ -2922,6 +2941,12 @@ if nextKey or list and list[commandAt] then
               until true
               isDone = isDone or isReleased
             end
+            if tombstone and not isDone then
+              for _2, part in ipairs(parts) do
+                local position = part.recordPosition
+                if position and not F[71](position) and not F[77](position) then F[73](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+              end
+            end
             do
               local item = isDone and 1 or 0
               length = length + 1
@@ -2929,58 +2954,64 @@ if nextKey or list and list[commandAt] then
             end
             F[20](parts) -- Answers.pushStates
           end
-        end
-      elseif n <= 77 then
-        if n <= 76 then
-          F[76] = function(waiter, index, delay) -- yieldToOlder
-            local yieldUs
-            repeat
-              local oldest = F[114](waiter.queues[index]) -- readOldest
-              if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
-                yieldUs = 0
-                break
-              end
-              local untilNextTryUs = oldest.ends - 250000 - now
-              yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
-            until true
-            if yieldUs == 0 then return delay end
-            return { waitUs = yieldUs, waits = delay and delay.waits }
-          end
         else
-          F[77] = function(parts, delays) -- longestWait
-            local longestUs = 0
-            for index, part in ipairs(parts) do
-              if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
-            end
-            return longestUs
+          F[77] = function(position) -- Tombstones.read
+            local value = values[position]
+            local tombstone = value and string.sub(value, 9)
+            if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
+            local ends = unpackNumbers('<d', value)
+            return ends > now and tombstone or nil
           end
         end
       elseif n <= 78 then
-        F[78] = function(parts) -- Answers.pushPeeks
+        F[78] = function(waiter, index, delay) -- yieldToOlder
+          local yieldUs
+          repeat
+            local oldest = F[116](waiter.queues[index]) -- readOldest
+            if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
+              yieldUs = 0
+              break
+            end
+            local untilNextTryUs = oldest.ends - 250000 - now
+            yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
+          until true
+          if yieldUs == 0 then return delay end
+          return { waitUs = yieldUs, waits = delay and delay.waits }
+        end
+      elseif n <= 79 then
+        F[79] = function(parts, delays) -- longestWait
+          local longestUs = 0
+          for index, part in ipairs(parts) do
+            if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
+          end
+          return longestUs
+        end
+      else
+        F[80] = function(parts) -- Answers.pushPeeks
           for index = 1, #parts do
             local key = F[21](parts[index].position) -- Keys.forPeek
             F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
           end
         end
-      else
-        F[79] = function(key, heldUnits, choice) -- Answers.pushPrefix
-          local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
-          if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
-            do
-              local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
-              length = length + 1
-              items[length] = item
-            end
-          end
-        end
       end
-    elseif n <= 111 then
-      if n <= 95 then
-        if n <= 87 then
-          if n <= 83 then
-            if n <= 81 then
-              if n <= 80 then
-                F[80] = function(status, instant, permit) -- pushRetryStatus
+    elseif n <= 113 then
+      if n <= 96 then
+        if n <= 88 then
+          if n <= 84 then
+            if n <= 82 then
+              if n <= 81 then
+                F[81] = function(key, heldUnits, choice) -- Answers.pushPrefix
+                  local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+                  if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+                    do
+                      local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
+                      length = length + 1
+                      items[length] = item
+                    end
+                  end
+                end
+              else
+                F[82] = function(status, instant, permit) -- pushRetryStatus
                   length = length + 1
                   items[length] = status
                   length = length + 1
@@ -2996,23 +3027,23 @@ if nextKey or list and list[commandAt] then
                     items[length] = item
                   end
                 end
-              else
-                F[81] = function(parts, recordedParts, permitId) -- findRecordedPermit
-                  local first, isLost = nil, false
-                  for index = 1, math.min(#parts, #recordedParts) do
-                    local position = parts[index].position
-                    local hadPermit = recordedParts[index].flags % 8 >= 4
-                    if hadPermit and byKey[position].hasPermits then
-                      local permit = F[68](F[2](position), permitId) -- Permits.find, Keys.forChange
-                      first = permit and (not first or permit.ends < first.ends) and permit or first
-                      isLost = isLost or not permit
-                    end
-                  end
-                  return first, isLost
-                end
               end
-            elseif n <= 82 then
-              F[82] = function(parts, reference, permitId) -- Answers.repeatRecorded
+            elseif n <= 83 then
+              F[83] = function(parts, recordedParts, permitId) -- findRecordedPermit
+                local first, isLost = nil, false
+                for index = 1, math.min(#parts, #recordedParts) do
+                  local position = parts[index].position
+                  local hadPermit = recordedParts[index].flags % 8 >= 4
+                  if hadPermit and byKey[position].hasPermits then
+                    local permit = F[68](F[2](position), permitId) -- Permits.find, Keys.forChange
+                    first = permit and (not first or permit.ends < first.ends) and permit or first
+                    isLost = isLost or not permit
+                  end
+                end
+                return first, isLost
+              end
+            else
+              F[84] = function(parts, reference, permitId) -- Answers.repeatRecorded
                 local record
                 repeat
                   local position = reference.position
@@ -3054,12 +3085,12 @@ if nextKey or list and list[commandAt] then
                   parts2[#parts2 + 1], offset = part, part.nextAt
                 end
                 local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[81](parts, parts2, permitId) end -- findRecordedPermit
+                if permitId then permit, isPermitLost = F[83](parts, parts2, permitId) end -- findRecordedPermit
                 local isRevoked = record.status == 'U' or isPermitLost
                 local isAllowed = not isRevoked and record.status ~= 'D'
                 local hasSameLimits = record.hash == reference.hash
                 if hasSameLimits and not isRevoked then
-                  F[80](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  F[82](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
                     for offset2 = part.answerAt, part.nextAt - 1, 8 do
                       local number = unpackNumbers('<d', part.value, offset2)
@@ -3069,20 +3100,22 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   if isAllowed then
-                    F[80](4, record.answeredAt, permit) -- pushRetryStatus
+                    F[82](4, record.answeredAt, permit) -- pushRetryStatus
                   else
-                    F[80](3, record.ends) -- pushRetryStatus
+                    F[82](3, record.ends) -- pushRetryStatus
                   end
-                  if F[71](record) then -- Records.isRefund
+                  if F[72](record) then -- Records.isRefund
                     F[20](parts) -- Answers.pushStates
                   else
-                    F[78](parts) -- Answers.pushPeeks
+                    F[80](parts) -- Answers.pushPeeks
                   end
                 end
                 return true
               end
-            else
-              F[83] = function(parts, permitId) -- Answers.repeatHeld
+            end
+          elseif n <= 86 then
+            if n <= 85 then
+              F[85] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
@@ -3091,38 +3124,36 @@ if nextKey or list and list[commandAt] then
                   end
                 end
                 if not first then return false end
-                F[80](5, now, first) -- pushRetryStatus
+                F[82](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
-            end
-          elseif n <= 85 then
-            if n <= 84 then
-              F[84] = function(count) -- isInUse
-                return F[96](count) > now -- Counts.endOf
-              end
             else
-              F[85] = function(count, limit) -- overflows
-                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[97](count) > limit.capacity -- Counts.usedOf
+              F[86] = function(count) -- isInUse
+                return F[98](count) > now -- Counts.endOf
               end
             end
-          elseif n <= 86 then
-            F[86] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[135](count.limit, limit) -- SameLimit.hasSameFamily
+          elseif n <= 87 then
+            F[87] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[99](count) > limit.capacity -- Counts.usedOf
             end
           else
-            F[87] = function(counts) -- fullestOf
-              local fullest = counts[1]
-              for index = 2, #counts do
-                if F[97](counts[index]) > F[97](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
-              end
-              return fullest
+            F[88] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[137](count.limit, limit) -- SameLimit.hasSameFamily
             end
           end
-        elseif n <= 91 then
-          if n <= 89 then
-            if n <= 88 then
-              F[88] = function(count, limit) -- continueCount
+        elseif n <= 92 then
+          if n <= 90 then
+            if n <= 89 then
+              F[89] = function(counts) -- fullestOf
+                local fullest = counts[1]
+                for index = 2, #counts do
+                  if F[99](counts[index]) > F[99](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                end
+                return fullest
+              end
+            else
+              F[90] = function(count, limit) -- continueCount
                 local oldLimit, oldState = count.limit, count.state
                 if oldLimit.rule == limit.rule then
                   return { unpack(oldState) }
@@ -3167,23 +3198,23 @@ if nextKey or list and list[commandAt] then
                 end
                 return state
               end
-            else
-              F[89] = function(limit, merged) -- startCount
-                local state, units = F[61](limit.algorithm.width), F[98](merged) -- Numbers.zeros, Counts.mergedUnits
-                if units > 0 and limit.kind ~= 'concurrency' then
-                  limit.algorithm.advance(limit, state)
-                  limit.algorithm.take(limit, state, math.min(units, limit.capacity))
-                end
-                return state
-              end
             end
-          elseif n <= 90 then
-            F[90] = function(key, rulesAt) -- ChangedLimits.carryOver
-              local counts, ledgerAt = F[94](key.value, rulesAt, key.name) -- Counts.decode
+          elseif n <= 91 then
+            F[91] = function(limit, merged) -- startCount
+              local state, units = F[61](limit.algorithm.width), F[100](merged) -- Numbers.zeros, Counts.mergedUnits
+              if units > 0 and limit.kind ~= 'concurrency' then
+                limit.algorithm.advance(limit, state)
+                limit.algorithm.take(limit, state, math.min(units, limit.capacity))
+              end
+              return state
+            end
+          else
+            F[92] = function(key, rulesAt) -- ChangedLimits.carryOver
+              local counts, ledgerAt = F[96](key.value, rulesAt, key.name) -- Counts.decode
               if not counts or #counts == 0 then return nil end
-              F[133](key.policy) -- Rules.nameLimits
-              local predecessors = F[141](counts, key.limits) -- SameLimit.keptCounts
-              local oldInactive, merged = F[109](key) -- Metadata.loadInactive
+              F[135](key.policy) -- Rules.nameLimits
+              local predecessors = F[143](counts, key.limits) -- SameLimit.keptCounts
+              local oldInactive, merged = F[111](key) -- Metadata.loadInactive
               for _2, count in ipairs(oldInactive) do
                 counts[#counts + 1] = count
               end
@@ -3199,8 +3230,8 @@ if nextKey or list and list[commandAt] then
                   end
                   local candidates = {}
                   for _2, count2 in ipairs(counts) do
-                    local belongsToLimit = count2 == predecessor or F[86](count2, limit) -- wasLeftBy
-                    if belongsToLimit and F[84](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                    local belongsToLimit = count2 == predecessor or F[88](count2, limit) -- wasLeftBy
+                    if belongsToLimit and F[86](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                   end
                   local ownCounts, obsoleteByCandidate2 = {}, {}
                   for _2, count2 in ipairs(candidates) do
@@ -3208,9 +3239,9 @@ if nextKey or list and list[commandAt] then
                     obsoleteByCandidate2[count2] = hasSameId
                     if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                   end
-                  local fullestOwn = F[87](ownCounts) -- fullestOf
-                  if fullestOwn and F[85](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                  count, obsoleteByCandidate = F[87](candidates), obsoleteByCandidate2 -- fullestOf
+                  local fullestOwn = F[89](ownCounts) -- fullestOf
+                  if fullestOwn and F[87](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                  count, obsoleteByCandidate = F[89](candidates), obsoleteByCandidate2 -- fullestOf
                 until true
                 for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                   isObsolete[candidate] = isCandidateObsolete
@@ -3249,38 +3280,40 @@ if nextKey or list and list[commandAt] then
                     limit.mayLackExpiry = true
                   until true
                 end
-                states[index] = count and F[88](count, limit) or F[89](limit, merged) -- continueCount, startCount
+                states[index] = count and F[90](count, limit) or F[91](limit, merged) -- continueCount, startCount
               end
               local inactive = {}
               for _2, count in ipairs(counts) do
-                if not isObsolete[count] and F[84](count) then inactive[#inactive + 1] = count end -- isInUse
+                if not isObsolete[count] and F[86](count) then inactive[#inactive + 1] = count end -- isInUse
               end
               do
                 local metadata = key.metadata
                 while #inactive > 16 do
                   local nextToMerge = 1
                   for index = 2, #inactive do
-                    if F[100](inactive[index]) < F[100](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                    if F[102](inactive[index]) < F[102](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                   end
                   local count = table.remove(inactive, nextToMerge)
-                  metadata.merged = F[99](metadata.merged, count) -- mergeCount
+                  metadata.merged = F[101](metadata.merged, count) -- mergeCount
                 end
                 metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
                 for _2, count in ipairs(inactive) do
-                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[96](count)) -- Counts.endOf
+                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[98](count)) -- Counts.endOf
                 end
               end
               return states, ledgerAt
             end
-          else
-            F[91] = function(position, cost) -- checkOnce
+          end
+        elseif n <= 94 then
+          if n <= 93 then
+            F[93] = function(position, cost) -- checkOnce
               local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
               local watchedParts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = watchedParts and F[104](watchedParts) -- Levels.ofParts
+              local levelsBefore = watchedParts and F[106](watchedParts) -- Levels.ofParts
               local delay = F[5](key, cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
               local heldUnits = not isTaken and key.ledger and F[55](key) or 0 -- Holds.heldUnits
-              F[79](key, heldUnits, '') -- Answers.pushPrefix
+              F[81](key, heldUnits, '') -- Answers.pushPrefix
               if isTaken then F[10](key, cost) end -- KeyState.take
               for index, limit in ipairs(key.limits) do
                 local state = key.states[index]
@@ -3300,20 +3333,18 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              if levelsBefore then F[105](levelsBefore, F[104](watchedParts)) end -- Levels.push, Levels.ofParts
+              if levelsBefore then F[107](levelsBefore, F[106](watchedParts)) end -- Levels.push, Levels.ofParts
             end
-          end
-        elseif n <= 93 then
-          if n <= 92 then
-            F[92] = function(parts, blockUs) -- blockKey
+          else
+            F[94] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
-                F[111](key, blockUs) -- Metadata.block
+                F[113](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[107](key) -- unshare
+                  local metadata = F[109](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -3321,22 +3352,22 @@ if nextKey or list and list[commandAt] then
               items[length] = 1
               F[20](parts) -- Answers.pushStates
             end
-          else
-            F[93] = function(parts) -- peekKeys
-              length = length + 1
-              items[length] = 0
-              F[78](parts) -- Answers.pushPeeks
-            end
           end
-        elseif n <= 94 then
-          F[94] = function(text, offset, keyName) -- Counts.decode
+        elseif n <= 95 then
+          F[95] = function(parts) -- peekKeys
+            length = length + 1
+            items[length] = 0
+            F[80](parts) -- Answers.pushPeeks
+          end
+        else
+          F[96] = function(text, offset, keyName) -- Counts.decode
             local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
             if not rules then return nil end
             local counts = {}
             for limitText in string.gmatch(rules, '[^;]+') do
               local rule = string.match(limitText, '[^=~]*$')
-              local limit = F[131](rule) or F[132](rule) -- createKnownLimit, createUnknownLimit
-              if limit then F[129](limit, limitText) end -- setIdentity
+              local limit = F[133](rule) or F[134](rule) -- createKnownLimit, createUnknownLimit
+              if limit then F[131](limit, limitText) end -- setIdentity
               if not limit or #counts == 64 then return nil end
               local width = limit.algorithm.width
               local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3347,71 +3378,71 @@ if nextKey or list and list[commandAt] then
             end
             return counts, stateAt
           end
-        else
-          F[95] = function(counts) -- Counts.encode
-            local texts, states = {}, ''
-            for index, count in ipairs(counts) do
-              texts[index] = count.limit.text
-              states = states .. pack(F[60](#count.state), unpack(count.state)) -- Numbers.formatOf
-            end
-            return table.concat(texts, ';') .. '|' .. states
-          end
         end
-      elseif n <= 103 then
-        if n <= 99 then
-          if n <= 97 then
-            if n <= 96 then
-              F[96] = function(count) -- Counts.endOf
+      elseif n <= 104 then
+        if n <= 100 then
+          if n <= 98 then
+            if n <= 97 then
+              F[97] = function(counts) -- Counts.encode
+                local texts, states = {}, ''
+                for index, count in ipairs(counts) do
+                  texts[index] = count.limit.text
+                  states = states .. pack(F[60](#count.state), unpack(count.state)) -- Numbers.formatOf
+                end
+                return table.concat(texts, ';') .. '|' .. states
+              end
+            else
+              F[98] = function(count) -- Counts.endOf
                 local limit = count.limit
                 if not limit.kind then return now end
                 return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
               end
-            else
-              F[97] = function(count) -- Counts.usedOf
-                local limit = count.limit
-                if not limit.kind or limit.kind == 'concurrency' then
-                  return 0
-                elseif limit.kind == 'sliding-log' then
-                  return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
-                elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-                local copy = { unpack(count.state) }
-                limit.algorithm.advance(limit, copy)
-                return limit.algorithm.consumed(limit, copy)
-              end
             end
-          elseif n <= 98 then
-            F[98] = function(merged) -- Counts.mergedUnits
+          elseif n <= 99 then
+            F[99] = function(count) -- Counts.usedOf
+              local limit = count.limit
+              if not limit.kind or limit.kind == 'concurrency' then
+                return 0
+              elseif limit.kind == 'sliding-log' then
+                return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
+              elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
+              local copy = { unpack(count.state) }
+              limit.algorithm.advance(limit, copy)
+              return limit.algorithm.consumed(limit, copy)
+            end
+          else
+            F[100] = function(merged) -- Counts.mergedUnits
               if now >= merged.ends then
                 return 0
               elseif now <= merged.from then return merged.units end
               return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
             end
-          else
-            F[99] = function(merged, count) -- mergeCount
-              local ends = F[96](count) -- Counts.endOf
-              local from = count.limit.kind == 'bucket' and now or ends
-              return { units = math.max(F[98](merged), F[97](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
-            end
-          end
-        elseif n <= 101 then
-          if n <= 100 then
-            F[100] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[96](count) -- Counts.endOf
-            end
-          else
-            F[101] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
-              local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[70](...) } -- Records.fromArguments
-              if hold then
-                local periodStart, ttlUs = unpack(hold)
-                options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
-              end
-              return options
-            end
           end
         elseif n <= 102 then
-          F[102] = function(parts, ...) -- Give.run
-            local options = F[101](...) -- readOptions
+          if n <= 101 then
+            F[101] = function(merged, count) -- mergeCount
+              local ends = F[98](count) -- Counts.endOf
+              local from = count.limit.kind == 'bucket' and now or ends
+              return { units = math.max(F[100](merged), F[99](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+            end
+          else
+            F[102] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[98](count) -- Counts.endOf
+            end
+          end
+        elseif n <= 103 then
+          F[103] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+            local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
+            local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[70](...) } -- Records.fromArguments
+            if hold then
+              local periodStart, ttlUs = unpack(hold)
+              options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
+            end
+            return options
+          end
+        else
+          F[104] = function(parts, ...) -- Give.run
+            local options = F[103](...) -- readOptions
             local record, units = options.record, parts[1].cost
             local isRollback = options.takeRecordPosition ~= false
             if isRollback then
@@ -3442,10 +3473,10 @@ if nextKey or list and list[commandAt] then
                   if missingBytes ~= 0 then partsAt = #value + 1 end
                   record2, record_ends = true, ends
                 until true
-                if record2 then F[73](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                if record2 then F[74](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
               end
             end
-            if record and F[82](parts, record) then return end -- Answers.repeatRecorded
+            if record and F[84](parts, record) then return end -- Answers.repeatRecorded
             local position = parts[1].position
             local key = changed[position] or F[3](position, false) -- KeyReader.read
             changed[position] = key
@@ -3468,7 +3499,7 @@ if nextKey or list and list[commandAt] then
                     local limit2, state2 = key.limits[index], key.states[index]
                     local refunds = key.ledger.refunds and key.ledger.refunds[index]
                     local fullAt = state2[1] > now and state2[1] or now
-                    local newestMark = refunds and F[119](refunds, fullAt) or fullAt -- Refunds.positionOf
+                    local newestMark = refunds and F[121](refunds, fullAt) or fullAt -- Refunds.positionOf
                     local returnsAt
                     repeat
                       if mark and refunds then
@@ -3485,7 +3516,7 @@ if nextKey or list and list[commandAt] then
                     local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                     if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                       local hasMark = mark and mark ~= 2 ^ 1024
-                      key.ledger.refunds = key.ledger.refunds or F[123](key, '') -- Refunds.decode
+                      key.ledger.refunds = key.ledger.refunds or F[125](key, '') -- Refunds.decode
                       do
                         local refunds2 = key.ledger.refunds[index]
                         local position2 = hasMark and mark or newestMark - givenUs
@@ -3561,16 +3592,16 @@ if nextKey or list and list[commandAt] then
               F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
             end
           end
-        else
-          F[103] = function(key, limit, state) -- levelOf
-            local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[55](key, since), 0) -- Holds.heldUnits
-          end
         end
-      elseif n <= 107 then
-        if n <= 105 then
-          if n <= 104 then
-            F[104] = function(parts) -- Levels.ofParts
+      elseif n <= 108 then
+        if n <= 106 then
+          if n <= 105 then
+            F[105] = function(key, limit, state) -- levelOf
+              local since = limit.algorithm.hasPeriods and state[1] or 0
+              return math.max(limit.algorithm.consumed(limit, state) - F[55](key, since), 0) -- Holds.heldUnits
+            end
+          else
+            F[106] = function(parts) -- Levels.ofParts
               local levels = nil
               for _2, part in ipairs(parts) do
                 if byKey[part.position].hasThresholds then
@@ -3578,45 +3609,45 @@ if nextKey or list and list[commandAt] then
                   F[5](key, 0) -- KeyState.peek
                   levels = levels or {}
                   for index, limit in ipairs(key.limits) do
-                    levels[#levels + 1] = F[103](key, limit, key.states[index]) -- levelOf
+                    levels[#levels + 1] = F[105](key, limit, key.states[index]) -- levelOf
                   end
                 end
               end
               return levels
             end
-          else
-            F[105] = function(before, after) -- Levels.push
+          end
+        elseif n <= 107 then
+          F[107] = function(before, after) -- Levels.push
+            length = length + 1
+            items[length] = '!'
+            for _2, level in ipairs(before) do
               length = length + 1
-              items[length] = '!'
-              for _2, level in ipairs(before) do
-                length = length + 1
-                items[length] = level
-              end
-              for _2, level in ipairs(after) do
-                length = length + 1
-                items[length] = level
-              end
+              items[length] = level
+            end
+            for _2, level in ipairs(after) do
+              length = length + 1
+              items[length] = level
             end
           end
-        elseif n <= 106 then
-          F[106] = function(choice) -- Metadata.forChoice
+        else
+          F[108] = function(choice) -- Metadata.forChoice
             return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
           end
-        else
-          F[107] = function(key) -- unshare
+        end
+      elseif n <= 110 then
+        if n <= 109 then
+          F[109] = function(key) -- unshare
             if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
             return key.metadata
           end
-        end
-      elseif n <= 109 then
-        if n <= 108 then
-          F[108] = function(key) -- readBlockAndInactive
+        else
+          F[110] = function(key) -- readBlockAndInactive
             local value = key.value
             local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
             if not head then return nil end
             local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
             if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[107](key) -- unshare
+            local metadata = F[109](key) -- unshare
             if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
             if inactiveUntil > now then
               metadata.inactiveUntil = inactiveUntil
@@ -3624,21 +3655,21 @@ if nextKey or list and list[commandAt] then
             end
             return 33 + textBytes + 1
           end
-        else
-          F[109] = function(key) -- Metadata.loadInactive
-            local metadata = F[107](key) -- unshare
-            if not metadata.inactive then
-              local text = metadata.inactiveText
-              local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
-              local units, from, ends = unpack(merged)
-              metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[94](text, 25, key.name) or {} -- Counts.decode
-            end
-            return metadata.inactive, metadata.merged
-          end
         end
-      elseif n <= 110 then
-        F[110] = function(key) -- Metadata.encodeHeader
+      elseif n <= 111 then
+        F[111] = function(key) -- Metadata.loadInactive
+          local metadata = F[109](key) -- unshare
+          if not metadata.inactive then
+            local text = metadata.inactiveText
+            local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
+            local units, from, ends = unpack(merged)
+            metadata.merged = { units = units, from = from, ends = ends }
+            metadata.inactive = F[96](text, 25, key.name) or {} -- Counts.decode
+          end
+          return metadata.inactive, metadata.merged
+        end
+      elseif n <= 112 then
+        F[112] = function(key) -- Metadata.encodeHeader
           local metadata, policy = key.metadata, key.policy
           local header = policy.header
           if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -3651,23 +3682,23 @@ if nextKey or list and list[commandAt] then
               break
             end
             local merged = metadata.merged
-            text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[95](metadata.inactive) -- Counts.encode
+            text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[97](metadata.inactive) -- Counts.encode
           until true
           local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
           return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
         end
       else
-        F[111] = function(key, blockUs) -- Metadata.block
-          local metadata = F[107](key) -- unshare
+        F[113] = function(key, blockUs) -- Metadata.block
+          local metadata = F[109](key) -- unshare
           if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
         end
       end
-    elseif n <= 127 then
-      if n <= 119 then
-        if n <= 115 then
-          if n <= 113 then
-            if n <= 112 then
-              F[112] = function(key) -- Metadata.storeChoice
+    elseif n <= 129 then
+      if n <= 121 then
+        if n <= 117 then
+          if n <= 115 then
+            if n <= 114 then
+              F[114] = function(key) -- Metadata.storeChoice
                 if key.metadata.isShared then
                   key.metadata = key.policy.metadata
                 else
@@ -3675,7 +3706,7 @@ if nextKey or list and list[commandAt] then
                 end
               end
             else
-              F[113] = function(fields) -- OldestWaiters.decodeWaiter
+              F[115] = function(fields) -- OldestWaiters.decodeWaiter
                 local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
                 local queues = {}
                 for index = 4, #fields, 2 do
@@ -3684,8 +3715,8 @@ if nextKey or list and list[commandAt] then
                 return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
               end
             end
-          elseif n <= 114 then
-            F[114] = function(queue) -- readOldest
+          elseif n <= 116 then
+            F[116] = function(queue) -- readOldest
               local value = queue.entryPosition and values[queue.entryPosition]
               if not value or #value < 24 then return nil end
               local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -3694,25 +3725,25 @@ if nextKey or list and list[commandAt] then
               return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
             end
           else
-            F[115] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-              local oldest = F[114](waiter.queues[keyIndex]) -- readOldest
+            F[117] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+              local oldest = F[116](waiter.queues[keyIndex]) -- readOldest
               return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
             end
           end
-        elseif n <= 117 then
-          if n <= 116 then
-            F[116] = function(oldLimit, mark, limit) -- carryMark
-              if not F[136](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+        elseif n <= 119 then
+          if n <= 118 then
+            F[118] = function(oldLimit, mark, limit) -- carryMark
+              if not F[138](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
               local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
               return hasMoved and -mark or mark
             end
           else
-            F[117] = function(baseSum) -- createRefunds
+            F[119] = function(baseSum) -- createRefunds
               return { baseSum = baseSum, positions = {}, sizes = {} }
             end
           end
-        elseif n <= 118 then
-          F[118] = function(refunds) -- totalOf
+        elseif n <= 120 then
+          F[120] = function(refunds) -- totalOf
             local total = refunds.baseSum
             for index = 1, #refunds.sizes do
               total = total + refunds.sizes[index]
@@ -3720,33 +3751,33 @@ if nextKey or list and list[commandAt] then
             return total
           end
         else
-          F[119] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[118](refunds) -- totalOf
+          F[121] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[120](refunds) -- totalOf
           end
         end
-      elseif n <= 123 then
-        if n <= 121 then
-          if n <= 120 then
-            F[120] = function(refunds, fullAt) -- Refunds.issueMark
-              local position = F[119](refunds, fullAt) -- Refunds.positionOf
+      elseif n <= 125 then
+        if n <= 123 then
+          if n <= 122 then
+            F[122] = function(refunds, fullAt) -- Refunds.issueMark
+              local position = F[121](refunds, fullAt) -- Refunds.positionOf
               local lastPosition = refunds.positions[#refunds.positions]
-              if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[118](refunds), {}, {} end -- totalOf
+              if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[120](refunds), {}, {} end -- totalOf
               return position
             end
           else
-            F[121] = function(policy) -- rulesIdOf
+            F[123] = function(policy) -- rulesIdOf
               policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
               return policy.rulesId
             end
           end
-        elseif n <= 122 then
-          F[122] = function(numbers) -- splitByLimit
+        elseif n <= 124 then
+          F[124] = function(numbers) -- splitByLimit
             local byLimit, at = {}, 1
             while true do
               local baseSum, count = numbers[at], numbers[at + 1]
               if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
               at = at + 2
-              local refunds = F[117](baseSum) -- createRefunds
+              local refunds = F[119](baseSum) -- createRefunds
               for index = 1, count do
                 refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
@@ -3755,25 +3786,25 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[123] = function(key, text) -- Refunds.decode
+          F[125] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[122](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[121](key.policy) then return stored end -- rulesIdOf
+            local stored = F[124](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[123](key.policy) then return stored end -- rulesIdOf
             local limitCount = #key.limits
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[118](refunds)) -- totalOf
+              largest = math.max(largest, F[120](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, limitCount do
-              byLimit[index] = F[117](largest) -- createRefunds
+              byLimit[index] = F[119](largest) -- createRefunds
             end
             return byLimit
           end
         end
-      elseif n <= 125 then
-        if n <= 124 then
-          F[124] = function(byLimit, policy) -- Refunds.encode
+      elseif n <= 127 then
+        if n <= 126 then
+          F[126] = function(byLimit, policy) -- Refunds.encode
             local text, hasAny = '', false
             for _2, refunds in ipairs(byLimit) do
               local numbers = { refunds.baseSum, #refunds.positions }
@@ -3783,10 +3814,10 @@ if nextKey or list and list[commandAt] then
               text = text .. pack(F[60](#numbers), unpack(numbers)) -- Numbers.formatOf
               hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
             end
-            return hasAny and F[121](policy) .. text or '' -- rulesIdOf
+            return hasAny and F[123](policy) .. text or '' -- rulesIdOf
           end
         else
-          F[125] = function(limit, state, clearsPrevious) -- clearLimit
+          F[127] = function(limit, state, clearsPrevious) -- clearLimit
             if limit.keepsPrevious and not clearsPrevious then
               if now < state[6] then F[22](state) end -- freeEarlier
               if now < state[3] then state[2] = state[5] end
@@ -3799,15 +3830,15 @@ if nextKey or list and list[commandAt] then
             return nil
           end
         end
-      elseif n <= 126 then
-        F[126] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+      elseif n <= 128 then
+        F[128] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
           if onlyLimit then
             do
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               local limit = key.limits[onlyLimit]
-              F[125](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              F[127](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
               if limit.entries then F[52](limit.entries) end -- Entries.delete
             end
           else
@@ -3825,10 +3856,10 @@ if nextKey or list and list[commandAt] then
               key2.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[109](key2) -- Metadata.loadInactive
-                  local oldInactive = F[109](key) -- Metadata.loadInactive
+                  local inactive = F[111](key2) -- Metadata.loadInactive
+                  local oldInactive = F[111](key) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
-                    local totalUntil = count.limit.keepsPrevious and F[125](count.limit, count.state) -- clearLimit
+                    local totalUntil = count.limit.keepsPrevious and F[127](count.limit, count.state) -- clearLimit
                     if totalUntil then
                       inactive[#inactive + 1] = count
                       key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -3836,7 +3867,7 @@ if nextKey or list and list[commandAt] then
                   end
                   local hasTotal = #inactive > 0
                   for index, limit in ipairs(key.limits) do
-                    local totalUntil = F[125](limit, key.states[index]) -- clearLimit
+                    local totalUntil = F[127](limit, key.states[index]) -- clearLimit
                     hasTotal = hasTotal or totalUntil ~= nil
                   end
                   if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -3850,7 +3881,7 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       else
-        F[127] = function(durationUs) -- formatDuration
+        F[129] = function(durationUs) -- formatDuration
           local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
           for _2, unit in ipairs(units) do
             local name, unitUs = unpack(unit)
@@ -3859,29 +3890,29 @@ if nextKey or list and list[commandAt] then
           return nil
         end
       end
-    elseif n <= 135 then
-      if n <= 131 then
-        if n <= 129 then
-          if n <= 128 then
-            F[128] = function(limit) -- impliedId
+    elseif n <= 137 then
+      if n <= 133 then
+        if n <= 131 then
+          if n <= 130 then
+            F[130] = function(limit) -- impliedId
               if limit.kind == 'calendar-window' then
                 return F[24](limit.rule) -- CalendarWindow.impliedId
               elseif limit.kind == 'bucket' then
                 return '/1s'
               elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[127](limit.windowUs) or limit.rule) -- formatDuration
+              return '/' .. (limit.windowUs and F[129](limit.windowUs) or limit.rule) -- formatDuration
             end
           else
-            F[129] = function(limit, text) -- setIdentity
+            F[131] = function(limit, text) -- setIdentity
               limit.text = text
               limit.needsSameId = string.sub(text, 1, 1) == '~'
               limit.countId = limit.needsSameId and string.sub(text, 2) or text
               limit.rule = string.match(limit.countId, '[^=]*$')
-              limit.id = string.match(limit.countId, '^(.*)=') or F[128](limit) -- impliedId
+              limit.id = string.match(limit.countId, '^(.*)=') or F[130](limit) -- impliedId
             end
           end
-        elseif n <= 130 then
-          F[130] = function(rule, pattern) -- numbersIn
+        elseif n <= 132 then
+          F[132] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -3890,35 +3921,35 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         else
-          F[131] = function(rule) -- createKnownLimit
+          F[133] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[130]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[132]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
         end
-      elseif n <= 133 then
-        if n <= 132 then
-          F[132] = function(rule) -- createUnknownLimit
+      elseif n <= 135 then
+        if n <= 134 then
+          F[134] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
         else
-          F[133] = function(policy) -- Rules.nameLimits
+          F[135] = function(policy) -- Rules.nameLimits
             if policy.limits[1].rule then return end
             local nextText = string.gmatch(policy.rules, '[^;]+')
             for _2, limit in ipairs(policy.limits) do
-              F[129](limit, nextText()) -- setIdentity
+              F[131](limit, nextText()) -- setIdentity
             end
           end
         end
-      elseif n <= 134 then
-        F[134] = function(limit) -- familyOf
+      elseif n <= 136 then
+        F[136] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -3927,23 +3958,23 @@ if nextKey or list and list[commandAt] then
           return limit.rule
         end
       else
-        F[135] = function(first, second) -- SameLimit.hasSameFamily
-          return F[134](first) == F[134](second) -- familyOf, familyOf
+        F[137] = function(first, second) -- SameLimit.hasSameFamily
+          return F[136](first) == F[136](second) -- familyOf, familyOf
         end
       end
-    elseif n <= 139 then
-      if n <= 137 then
-        if n <= 136 then
-          F[136] = function(first, second) -- SameLimit.hasSamePace
-            return F[135](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+    elseif n <= 141 then
+      if n <= 139 then
+        if n <= 138 then
+          F[138] = function(first, second) -- SameLimit.hasSamePace
+            return F[137](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
           end
         else
-          F[137] = function(limit) -- hasName
+          F[139] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         end
-      elseif n <= 138 then
-        F[138] = function(oldCounts, limits) -- countUses
+      elseif n <= 140 then
+        F[140] = function(oldCounts, limits) -- countUses
           local byId, byUnit = {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             byId[limit.id] = (byId[limit.id] or 0) + 1
@@ -3958,36 +3989,36 @@ if nextKey or list and list[commandAt] then
           return { byId = byId, byUnit = byUnit }
         end
       else
-        F[139] = function(old, new, uses) -- isSameLimit
+        F[141] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[137](old) and F[137](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[137](old) or F[137](new)) and F[136](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[139](old) and F[139](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[139](old) or F[139](new)) and F[138](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       end
-    elseif n <= 141 then
-      if n <= 140 then
-        F[140] = function(oldCounts, limit, uses) -- findSameCount
+    elseif n <= 143 then
+      if n <= 142 then
+        F[142] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[139](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[141](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       else
-        F[141] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[138](oldCounts, limits) -- countUses
+        F[143] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[140](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[140](oldCounts, limit, uses) -- findSameCount
-            if count and F[135](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[142](oldCounts, limit, uses) -- findSameCount
+            if count and F[137](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       end
-    elseif n <= 142 then
-      F[142] = function(parts) -- TakeOrCharge.run
+    elseif n <= 144 then
+      F[144] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -3998,7 +4029,7 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[112](key) end -- Metadata.storeChoice
+              if key.policy.hasCounts then F[114](key) end -- Metadata.storeChoice
               F[59](key, part.cost) -- KeyState.charge
             end
           end
@@ -4010,11 +4041,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[78](parts) -- Answers.pushPeeks
+          F[80](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 143 then
-      F[143] = function(key, addition) -- Tallies.add
+    elseif n <= 145 then
+      F[145] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4032,11 +4063,11 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[144] = function(parts) -- Usage.run
+      F[146] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[79](key, 0, lastChoice) -- Answers.pushPrefix
+        F[81](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
@@ -4087,5 +4118,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script d685f61df025a52749bb11940e902ec624408c33 and "user_script:12", see line 12.
+-- If an error of Redis names the script 740aedb02b49fe6365314a964d6484a3d3bec10b and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

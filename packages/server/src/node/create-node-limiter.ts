@@ -56,6 +56,7 @@ export async function createNodeLimiter(
       internal: {
         timer,
         onlyWatches,
+        hasRemoteCallers: true,
         // A call waits for a busy store for the longer of this and its timeout. We allow only the timeout, because a
         // proxy that gives up on us lets its request pass.
         maxQueueMs: 0,

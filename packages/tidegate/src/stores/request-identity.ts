@@ -52,7 +52,10 @@ export function reusedId(id: string): TidegateError {
  * Whether a command that settles or extends a reservation must look for its records. It may skip that only if it is a
  * settlement that expects no record, and has only concurrency limits: these have no estimate to correct.
  */
-export function needsRecords({ kind, parts, hasNoRecord }: HeldCommand): boolean {
+export function needsRecords({ kind, parts, hasNoRecord, mayOvertake }: HeldCommand): boolean {
+  // A tombstone takes the place of a record.
+  if (mayOvertake) return true;
+
   const onlyReleasesPermits =
     kind !== "extend" && hasNoRecord && parts.every(({ policy }) => hasOnlyPermits(policy));
   return !onlyReleasesPermits;

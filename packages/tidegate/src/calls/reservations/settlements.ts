@@ -34,7 +34,7 @@ export function settle(context: CallContext, held: Held, used: Used): Awaitable<
 
   // If the store is unavailable, the resender calls this again later.
   const send = () =>
-    andThen(sendCommand("settle", list, held), (groups) => {
+    andThen(sendSettlement(list, held), (groups) => {
       const settled = groups.some(({ outcome }) => outcome.done) || isUnlimited(list);
       const decision = buildListDecision(list);
       reportCrossed(context.telemetry, decision);
@@ -99,6 +99,31 @@ function findHoldingParts({ requests }: PartList, held: MaybeReservation): Set<C
     return !decision || wasCharged(decision);
   });
   return new Set(holding.flatMap(({ parts }) => parts).filter(({ cost }) => cost > 0));
+}
+
+/**
+ * A remote caller may settle a reservation that is still on its way. So a group that has found nothing is settled again,
+ * and then leaves a tombstone (stores/tombstones.ts). If the first command asked for that, each settlement would leave
+ * one in the memory of the fallback, which is searched before the store.
+ */
+function sendSettlement(list: PartList, held: MaybeReservation): Awaitable<AnsweredGroup[]> {
+  const answer = sendCommand("settle", list, held);
+  if (!list.context.hasRemoteCallers || holdsNothing(held)) return answer;
+
+  const next = (groups: AnsweredGroup[]) => settleMissedGroups(groups, held.id);
+  return "then" in answer ? Promise.resolve(answer).then(next) : next(answer);
+}
+
+/** Returns the answers of both rounds. The take may have arrived between them. */
+function settleMissedGroups(
+  groups: AnsweredGroup[],
+  id: string,
+): AnsweredGroup[] | Promise<AnsweredGroup[]> {
+  const missed = groups.filter(({ outcome }) => !outcome.done).flatMap(({ parts }) => parts);
+  if (missed.length === 0) return groups;
+
+  const answer = runInGroups(missed, (parts) => ({ kind: "settle", parts, id, mayOvertake: true }));
+  return andThen(answer, (repeated) => [...groups, ...repeated]);
 }
 
 function sendCommand(

@@ -87,9 +87,9 @@ export class MovedRecords {
   }
 }
 
-/** Returns the names of the records that a call looks for. An id that was just generated cannot have one. */
+/** Returns the names of the records that a call looks for. An id that this limiter has just generated has none. */
 function listEarlierRecords(call: RowCall): string[] {
-  if (call.kind === "take" && call.record?.fresh) return [];
+  if (call.kind === "take" && call.freshPermit) return [];
   return listRows(call)
     .filter(({ kind }) => kind === "record")
     .map(({ name }) => name);

@@ -11,6 +11,7 @@ import { buildUsage } from "../../decisions/usage.ts";
 import { MEMORY_FULL, TidegateError } from "../../errors.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
+import { chooseTombstone } from "../tombstones.ts";
 import { GiveCommands } from "./give-commands.ts";
 import { KeyPermits } from "./key-permits.ts";
 import { KeySteps } from "./key-steps.ts";
@@ -27,6 +28,7 @@ export class MemoryCommands {
   /** The answers under request ids. */
   readonly records: Records<RecordedAnswer>;
   readonly #space: KeySpace;
+  readonly #retries: Retries;
   readonly #reservations: MemoryReservations;
   readonly #takes: TakeCommands;
   readonly #gives: GiveCommands;
@@ -40,6 +42,7 @@ export class MemoryCommands {
 
     const permits = new KeyPermits(space);
     const retries = new Retries(this.steps, permits, this.records);
+    this.#retries = retries;
     this.#takes = new TakeCommands(this.steps, permits, retries);
     this.#gives = new GiveCommands(this.steps, retries);
     this.#reservations = new MemoryReservations(this.steps, permits, this.records);
@@ -53,6 +56,9 @@ export class MemoryCommands {
         return this.#gives.run(command, now);
       case "settle": {
         const done = this.#reservations.settle(command, now);
+        if (!done && command.mayOvertake) {
+          this.#retries.leaveTombstones(command.parts, command.id, chooseTombstone(command), now);
+        }
         return this.steps.describeKeys(command.parts, { done }, now);
       }
       case "extend": {

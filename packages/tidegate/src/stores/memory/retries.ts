@@ -10,6 +10,7 @@ import type { Outcome, Part } from "../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { identifyLimits, reusedId } from "../request-identity.ts";
+import { CANCELLED_WAIT_US, isTombstone, TOMBSTONE_TTL_US, type Tombstone } from "../tombstones.ts";
 import type { KeyPermits } from "./key-permits.ts";
 import type { KeySteps } from "./key-steps.ts";
 import { nameOfRecord, RecordedAnswer, type RequestToRecord } from "./recorded-answers.ts";
@@ -47,8 +48,33 @@ export class Retries {
    */
   findAnswer(first: Part, id: string, identity: string, now: number): RecordedAnswer | undefined {
     const earlier = this.find(first, id, now);
-    if (earlier !== undefined && earlier.asked !== identity) throw reusedId(id);
+    if (earlier === undefined || isTombstone(earlier.asked)) return undefined;
+    if (earlier.asked !== identity) throw reusedId(id);
     return earlier;
+  }
+
+  /** Any part of a settlement may be the first of its take, so each gets the tombstone. A record stays as it is. */
+  leaveTombstones(parts: readonly Part[], id: string, tombstone: Tombstone, now: number): void {
+    for (const part of parts) {
+      if (this.find(part, id, now) !== undefined) continue;
+
+      // It has the form of a take that was rolled back, so every version can read it, and finds nothing to settle.
+      const request = { id, asked: tombstone, parts: [part], ttlUs: TOMBSTONE_TTL_US };
+      const answers = [this.#steps.peek(part, 0, now)];
+      this.#records.set(new RecordedAnswer(request, "undone", answers, now), now);
+    }
+  }
+
+  findTombstone(first: Part, id: string, now: number): Tombstone | undefined {
+    const identity = this.find(first, id, now)?.asked;
+    return identity !== undefined && isTombstone(identity) ? identity : undefined;
+  }
+
+  /** Returns the outcome of a take that was cancelled before it arrived. */
+  denyCancelled(parts: readonly Part[], now: number): Outcome {
+    const denial = { at: now, expiresAt: now + CANCELLED_WAIT_US };
+    const outcome = this.#answerWithPresentNumbers(denial, parts, { isAllowed: false }, now);
+    return { ...outcome, held: undefined, isReplay: true };
   }
 
   /** Returns the outcome of a retry. It has the recorded numbers, unless the take was revoked or has new limits. */
@@ -95,7 +121,7 @@ export class Retries {
 
   /** A denial lasts until its record ends, even if there is room now. */
   #answerWithPresentNumbers(
-    earlier: RecordedAnswer,
+    earlier: Pick<RecordedAnswer, "at" | "expiresAt">,
     parts: readonly Part[],
     { isAllowed }: { isAllowed: boolean },
     now: number,

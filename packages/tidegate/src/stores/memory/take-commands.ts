@@ -8,6 +8,7 @@
 import type { Outcome, TakeCommand } from "../../ports/store.ts";
 import { buildOutcome } from "../build-outcome.ts";
 import { identifyRequest } from "../request-identity.ts";
+import { tombstoneIdOf } from "../tombstones.ts";
 import type { KeyPermits } from "./key-permits.ts";
 import type { KeySteps } from "./key-steps.ts";
 import { type TakeAnswer, takeParts } from "./memory-take.ts";
@@ -28,6 +29,14 @@ export class TakeCommands {
   }
 
   run(command: TakeCommand, now: number): Outcome {
+    const id = tombstoneIdOf(command);
+    const tombstone = id && this.#retries.findTombstone(command.parts[0]!, id, now);
+    if (tombstone === "cancelled") return this.#retries.denyCancelled(command.parts, now);
+
+    return this.#take(tombstone === "released" ? holdingNothing(command) : command, now);
+  }
+
+  #take(command: TakeCommand, now: number): Outcome {
     const { parts, record: requestId } = command;
     const identity = requestId === undefined ? "" : identifyRequest("take", parts, command.whole);
     const repeated = this.#answerRetry(command, identity, now);
@@ -102,4 +111,10 @@ export class TakeCommands {
     });
     return buildOutcome(parts, answersInDebt, now, "local");
   }
+}
+
+/** Turns a reservation into a take that only charges. */
+function holdingNothing(command: TakeCommand): TakeCommand {
+  const record = command.record && { ...command.record, holds: false };
+  return { ...command, record, permit: undefined };
 }

@@ -2,8 +2,9 @@
 // that a retry is charged once. A database must lock these records before the command runs, and a file must save them
 // afterwards.
 
-import type { Command, Part } from "../../ports/store.ts";
+import type { Command, Part, TakeCommand } from "../../ports/store.ts";
 import { needsRecords } from "../request-identity.ts";
+import { tombstoneIdOf } from "../tombstones.ts";
 
 /** A record is named after its id, and the policy and key of its request's first part. */
 export interface RecordLocation {
@@ -13,8 +14,10 @@ export interface RecordLocation {
 
 export function listRecords(command: Command): RecordLocation[] {
   switch (command.kind) {
-    case "take":
-      return command.record ? [{ first: command.parts[0]!, id: command.record.id }] : [];
+    case "take": {
+      const id = command.record?.id ?? findTombstoneId(command);
+      return id === undefined ? [] : [{ first: command.parts[0]!, id }];
+    }
     case "give": {
       const own = command.record ? [{ first: command.part, id: command.record.id }] : [];
       // A rollback also changes the record of the take that it undoes.
@@ -27,4 +30,13 @@ export function listRecords(command: Command): RecordLocation[] {
     default:
       return [];
   }
+}
+
+/**
+ * A take of permits alone has no record, but may have a tombstone. If this limiter has generated the id, we save that
+ * row. The take was then sent before its settlement, and cannot be written after it: it has either locked the key
+ * first, or its conditional write fails because the tombstone has changed the key's value.
+ */
+function findTombstoneId(take: TakeCommand): string | undefined {
+  return take.freshPermit ? undefined : tombstoneIdOf(take);
 }

@@ -15,6 +15,7 @@ import { splitRecordName } from "../memory/records.ts";
 import { ANY_TIME, type CountName, type KeyTable } from "../memory/tables/key-table.ts";
 import type { KeyLocation } from "../memory/tables/policy-tables.ts";
 import { writePart } from "../part-answer.ts";
+import { isTombstone } from "../tombstones.ts";
 import type { RecordLocation } from "./command-records.ts";
 import type { PiecePages } from "./piece-pages.ts";
 import { encodePage } from "./row-format.ts";
@@ -129,7 +130,7 @@ export class RowWriter {
   lookUpAndAddRecord({ first, id }: RecordLocation): void {
     const name = nameOfRecord(first, id);
     const record = this.#memory.commands.records.findEvenIfExpired(name);
-    if (record === undefined) {
+    if (record === undefined || !isWorthSaving(record)) {
       this.#add({ kind: "record", name, record: undefined });
     } else {
       this.addRecord(record);
@@ -181,6 +182,11 @@ export class RowWriter {
     const saved = saveState(table.limitsOf(slot), state, this.#pieces);
     this.#add({ kind: "key", policy, key, state: saved }, weightOfKey(state));
   }
+}
+
+/** Whether a record must outlast its process. A tombstone awaits a take that was sent to this process, so it need not. */
+export function isWorthSaving({ asked }: RecordedAnswer): boolean {
+  return !isTombstone(asked);
 }
 
 function plainKeysFor(byLimits: Map<Limits, PlainKeys>, limits: Limits): PlainKeys {

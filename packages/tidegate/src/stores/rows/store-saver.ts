@@ -7,12 +7,13 @@
 
 import type { SteadyClock } from "../../ports/clock.ts";
 import type { InMemory } from "../memory/memory-store.ts";
+import type { RecordedAnswer } from "../memory/recorded-answers.ts";
 import type { Records, StoredRecord } from "../memory/records.ts";
 import type { KeyTable } from "../memory/tables/key-table.ts";
 import { CHUNK_SLOTS } from "../memory/tables/slot-flags.ts";
 import type { ChangedSlots } from "./changed-slots.ts";
 import { PiecePages } from "./piece-pages.ts";
-import { RowWriter } from "./row-writer.ts";
+import { isWorthSaving, RowWriter } from "./row-writer.ts";
 import { UnsavedChanges } from "./unsaved-changes.ts";
 
 /** The records of request ids and the ledgers, which have a key's data besides its counts, are always saved. */
@@ -114,7 +115,10 @@ export class StoreSaver {
       (ledger) => writer.addLedger(ledger),
       now,
     );
-    yield* this.#writeAll(commands.records, (record) => writer.addRecord(record), now);
+    const addRecord = (record: RecordedAnswer) => {
+      if (isWorthSaving(record)) writer.addRecord(record);
+    };
+    yield* this.#writeAll(commands.records, addRecord, now);
     yield* this.#takePages();
   }
 

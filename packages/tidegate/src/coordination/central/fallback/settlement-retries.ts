@@ -1,6 +1,7 @@
 // A take is the command that charges a request, and it may leave a *reservation* in the shared store: held units, or
 // the permit of a concurrency limit. If the take gets no answer, that reservation may exist and nobody will end it.
 // So this file tries once a second to settle it at no cost, until the store answers or the reservation has expired.
+// The take may still be on its way then, so that settlement leaves a tombstone for it (stores/tombstones.ts).
 
 import type { HeldCommand, TakeCommand } from "../../../ports/store.ts";
 import { BACKGROUND } from "../../../ports/timer.ts";
@@ -50,7 +51,7 @@ export class SettlementRetries {
   }
 
   async #trySettle(take: TakeCommand, leftMs: number): Promise<void> {
-    const settlement = buildSettlement(take, { used: 0 });
+    const settlement = { ...buildSettlement(take, { used: 0 }), mayOvertake: true };
     const outcome = await this.#sendSettlement(settlement).catch(() => undefined);
 
     // Meanwhile, the take may have got its answer, or the limiter may have closed.

@@ -25,6 +25,9 @@ local Reply = require('reply')
 
 local Answers = {}
 
+-- Twin of the constant in stores/tombstones.ts.
+local CANCELLED_WAIT_US = 1000
+
 -- Appends the current state of each part's key.
 function Answers.pushStates(parts)
   for index = 1, #parts do
@@ -143,6 +146,12 @@ function Answers.repeatRecorded(parts, reference, permitId)
     repeatVerdict(parts, record, isAllowed, permit)
   end
   return true
+end
+
+-- Denies a take that was cancelled before it arrived, see tombstones.lua.
+function Answers.denyCancelled(parts)
+  pushRetryStatus(Reply.DENIED_BEFORE, Call.now + CANCELLED_WAIT_US)
+  Answers.pushPeeks(parts)
 end
 
 -- Answers a take whose permit a key holds already. Returns false if no key does.

@@ -181,8 +181,8 @@ function PlainTakes.run(policyAtByKey)
 
   while policyAtByKey and list[commandAt] == PLAIN_TAKE do
     local take = readTake(commandAt)
-    local isRetry = isReservation(take) and values[take.recordPosition]
-    if isRetry then
+    local hasRecordOrTombstone = isReservation(take) and values[take.recordPosition]
+    if hasRecordOrTombstone then
       break
     end
 

@@ -127,7 +127,7 @@ function Records.encodePart(keyName, rules, cost, answerAt)
 end
 
 -- Also updates `values`, for the later commands of this call.
-local function storeRecord(position, value, ttlUs)
+function Records.store(position, value, ttlUs)
   values[position] = value
   redis.call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + Expiry.SLACK_MS))
 end
@@ -137,7 +137,7 @@ function Records.write(reference, status, encodedParts)
   local ttlUs = reference.ttlUs
   local head =
     struct.pack(HEAD_FORMAT, status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-  storeRecord(reference.position, head .. encodedParts, ttlUs)
+  Records.store(reference.position, head .. encodedParts, ttlUs)
 end
 
 function Records.setStatus(position, status)
@@ -147,7 +147,7 @@ end
 
 function Records.setStatusAndEnd(position, status, ends)
   local rest = string.sub(values[position], AFTER_END)
-  storeRecord(position, status .. struct.pack('<d', ends) .. rest, ends - now)
+  Records.store(position, status .. struct.pack('<d', ends) .. rest, ends - now)
 end
 
 return Records

@@ -15,6 +15,7 @@ local Records = require('records')
 local Reply = require('reply')
 local Reservations = require('reservations')
 local ReturnUnits = require('return-units')
+local Tombstones = require('tombstones')
 
 local Settle = {}
 
@@ -67,7 +68,8 @@ local function settleRecord(position, parts)
 end
 
 -- Ends a reservation. The costs of the parts are the true ones. It is done if it finds a record or releases a permit.
-function Settle.run(parts, permitId)
+-- Otherwise it leaves the optional `tombstone` for a take that may still arrive.
+function Settle.run(parts, permitId, tombstone)
   local isDone = false
 
   for index = 1, #parts do
@@ -81,6 +83,10 @@ function Settle.run(parts, permitId)
   for index = 1, #parts do
     local isReleased = Permits.release(parts[index].position, permitId)
     isDone = isDone or isReleased
+  end
+
+  if tombstone and not isDone then
+    Tombstones.leave(parts, tombstone)
   end
 
   Reply.push(isDone and Reply.DONE or Reply.DENIED)

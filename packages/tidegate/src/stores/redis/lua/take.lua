@@ -12,6 +12,7 @@ local OldestWaiters = require('oldest-waiters')
 local PartAnswer = require('part-answer')
 local Records = require('records')
 local Reply = require('reply')
+local Tombstones = require('tombstones')
 local Waits = require('waits')
 
 local Take = {}
@@ -28,7 +29,19 @@ local MILLISECOND_US = 1000
 --   position ... hash   the record that keeps the answer for retries, see records.lua
 --   isReservation   whether the units are held, not spent, until the take is settled
 --   waiter          the caller, if it waits for its turn, see oldest-waiters.lua
-local function readOptions(permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter)
+--   tombstoneAt     the position in KEYS at which a settlement may have left a tombstone, see tombstones.lua
+local function readOptions(
+  permit,
+  isNewPermit,
+  receiptUs,
+  position,
+  ttlUs,
+  request,
+  hash,
+  isReservation,
+  waiter,
+  tombstoneAt
+)
   if not permit then
     return {}
   end
@@ -39,6 +52,7 @@ local function readOptions(permit, isNewPermit, receiptUs, position, ttlUs, requ
     record = position and Records.fromArguments(position, ttlUs, request, hash),
     isReservation = isReservation,
     waiter = waiter and OldestWaiters.decodeWaiter(waiter),
+    tombstone = tombstoneAt and Call.values[tombstoneAt] and Tombstones.read(tombstoneAt),
   }
 end
 
@@ -92,9 +106,17 @@ local function recordDenial(record, recordedParts, waitUs, hasHeldUnits)
   Records.write(shortened, Records.DENIED, recordedParts)
 end
 
--- Returns whether the take is allowed, and the delays of Waits.decide(). Returns nothing for a retry.
+-- Returns whether the take is allowed, and the delays of Waits.decide(). Returns nothing for a retry,
+-- or for a take that was cancelled.
 function Take.run(parts, ...)
   local options = readOptions(...)
+  if options.tombstone == Tombstones.CANCELLED then
+    Answers.denyCancelled(parts)
+    return
+  elseif options.tombstone == Tombstones.RELEASED then
+    options.permit, options.isReservation = false, false
+  end
+
   local isRetry = answerRetry(parts, options)
   if isRetry then
     return
