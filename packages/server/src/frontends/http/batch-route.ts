@@ -1,6 +1,7 @@
 // POST /v1/batch, the route of the clients: several calls of the limiter in one request, each with its own result
 // or problem. The response also has the catalog of policies, which a client needs for headers and for its fallback.
 
+import type { Socket } from "node:net";
 import { type CheckRequest, type Decision, denialProblem, type Limiter } from "tidegate";
 import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
 import type { Caller } from "../../access/caller.ts";
@@ -8,6 +9,7 @@ import { toProblemError } from "../../base/problem.ts";
 import { requestsOf } from "../../calls/call-input.ts";
 import { CALLS, RESERVE_SOON, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
+import { releaseUnreceived } from "../../calls/unreceived.ts";
 import { readJson } from "../../net/http/read-json.ts";
 import type { FrontendContext } from "../frontend.ts";
 import {
@@ -34,13 +36,14 @@ export const BATCH_ROUTE: LimiterRoute = {
   maxBytes: MAX_CALL_BYTES,
   response: batchResponse,
 
-  async answer(input, caller, context) {
+  async answer(input, caller, context, socket) {
     const { calls, catalogVersion, ...options } = readJson(batchBody, input);
     const total = countRequests(calls);
     if (total > MAX_BATCH)
       throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
 
-    const answers = await Promise.all(calls.map((call) => runItem(context, caller, call, options)));
+    const sender = { caller, socket };
+    const answers = await Promise.all(calls.map((call) => runItem(context, sender, call, options)));
 
     const current = catalogFor(context.node.control.policies.inForce, caller);
     const isUpToDate = current.version === catalogVersion;
@@ -64,7 +67,7 @@ function countRequests(calls: readonly BatchItem[]): number {
  */
 async function runItem(
   context: FrontendContext,
-  caller: Caller,
+  { caller, socket }: { readonly caller: Caller; readonly socket: Socket | undefined },
   { method, body }: BatchItem,
   { ready: wantsHeaders = false, timeoutMs = 0 }: BatchOptions,
 ): Promise<CallOutcome> {
@@ -76,6 +79,8 @@ async function runItem(
 
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
+    // The fallback of a client that has gone may have allowed the work, so the estimate stays charged.
+    if (socket?.writable === false) releaseUnreceived(limiter, { input, result }, undefined);
 
     if (wantsHeaders && isDecision(result)) return addHeaders(limiter, result, input);
     return addUncataloguedLimits(limiter, result, input);

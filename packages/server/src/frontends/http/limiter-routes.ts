@@ -1,5 +1,6 @@
 // The routes under /v1: one for each call of the limiter, with its JSON encoding and its text for the OpenAPI document.
 
+import type { Socket } from "node:net";
 import {
   type CheckRequest,
   type Decision,
@@ -14,6 +15,7 @@ import { CALLS, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { describeDecision } from "../../calls/describe-decision.ts";
 import { type CallInput, MAX_CALL_BYTES, requestQuery } from "../../calls/requests.ts";
 import * as results from "../../calls/results.ts";
+import { releaseUnreceived } from "../../calls/unreceived.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
 import { readJson, readQuery } from "../../net/http/read-json.ts";
 import type { FrontendContext } from "../frontend.ts";
@@ -31,10 +33,16 @@ export interface LimiterRoute {
   readonly response: GenericSchema;
   /**
    * @param input the parsed body, or the query string.
+   * @param socket shows whether the caller is still there.
    * @throws ProblemError if the input is invalid or the caller lacks the permission, or the TidegateError of the
    * limiter.
    */
-  answer(input: unknown, caller: Caller, context: FrontendContext): Promise<HttpAnswer>;
+  answer(
+    input: unknown,
+    caller: Caller,
+    context: FrontendContext,
+    socket?: Socket,
+  ): Promise<HttpAnswer>;
 }
 
 const toJson = (result: object) => JSON.stringify(result);
@@ -117,9 +125,10 @@ function route<Input extends CallInput, Result>(
     permission: call.permission,
     body: call.input,
     response,
-    async answer(rawInput, caller, context) {
+    async answer(rawInput, caller, context, socket) {
       const input = query ? readQuery(query, String(rawInput)) : readJson(call.input, rawInput);
       const result = await runCall(context, caller, call, input);
+      if (socket?.writable === false) releaseUnreceived(context.limiter, { input, result }, 0);
       if (!isDecision(result)) return { status: 200, body: write(result), result };
 
       const headers = rateLimitHeadersOf(context.limiter, result, input);

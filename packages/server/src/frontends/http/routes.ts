@@ -64,7 +64,7 @@ function buildRoute(
       try {
         const input = query ? queryOf(request) : await receiveJson(request, maxBytes);
         startedMs = timers.now();
-        response = await answer(input, caller, context);
+        response = await answer(input, caller, context, socket);
       } catch (error) {
         response = problemAnswer(error, unexpected);
       }
