@@ -9,11 +9,11 @@ local items = { now, nil, nil, nil, nil }
 local length = 1
 local hasSkippedCount = false
 local lastExpiry, lastExpiryText
-if policies[2] and (now >= policies[2] * 3600000000 or now < policies[2] * 3600000000 - 10800000000) then return { now } end
+if policies[3] and now > policies[3] * 1000 or policies[2] and (now >= policies[2] * 3600000000 or now < policies[2] * 3600000000 - 10800000000) then return { now } end
 local policyAtByKey = list and list[2] == 'T' and {}
 local nextKey = nil
-local policyAt = 3
-local costsAt = 3 + policies[3]
+local policyAt = 4
+local costsAt = 4 + policies[4]
 for position = 1, #values do
   local costs = policies[costsAt]
   if costs == '' then
@@ -995,7 +995,7 @@ if nextKey or list and list[commandAt] then
                 if n <= 8 then
                   F[1] = function(nextKey2, nextCommand) -- Commands.run
                     do
-                      local policyAt2, position = 3, 0
+                      local policyAt2, position = 4, 0
                       while policies[policyAt2] do
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
@@ -4118,5 +4118,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 740aedb02b49fe6365314a964d6484a3d3bec10b and "user_script:12", see line 12.
+-- If an error of Redis names the script 0a4d1c8cd5ccfedde3be4d5969b3b41ea2004d65 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

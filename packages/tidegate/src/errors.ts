@@ -134,6 +134,12 @@ export const POSTPONED = /* @__PURE__ */ new TidegateError(
   "the store is busy; try again",
 );
 
+/** The call reached the store after its timeout, as after a pause of Redis, and the store has done nothing. */
+export const ARRIVED_LATE = /* @__PURE__ */ new TidegateError(
+  "STORE_UNAVAILABLE",
+  "the call reached the store after its timeout, and was not carried out",
+);
+
 /** The message for a change that finds no room in the memory store, such as the block of a new key. */
 export const MEMORY_FULL = "memory is full of rate-limited keys; raise maxBytes";
 

@@ -63,6 +63,11 @@ export interface FreezeWatch {
 export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnection {
   /** Whether it has several servers. Each gets its own circuit breaker. */
   readonly isCluster: boolean;
+  /**
+   * From now on, it may reject a check or a take with ARRIVED_LATE, instead of running it after its timeout. The caller
+   * must send such a call again if it still wants the charge.
+   */
+  dropLateCalls?(): void;
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**

@@ -18,6 +18,7 @@ import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { waitAtMost } from "../../ports/timer.ts";
 import { Announcer } from "./announcer.ts";
 import { type BatchOptions, BatchSender } from "./batch-sender.ts";
+import { CallDeadlines } from "./call-deadlines.ts";
 import { DataWatch, warnOfOtherVersion } from "./health/data-watch.ts";
 import { createInspector } from "./health/inspect-server.ts";
 import { Pinger } from "./health/pinger.ts";
@@ -74,6 +75,7 @@ export class RedisStore implements RemoteStore {
   readonly #dataWatch: DataWatch | undefined;
   readonly #pinger: Pinger;
   readonly #readiness: Readiness;
+  readonly #calls: ScriptCalls;
   readonly #sender: BatchSender;
   readonly #announcer: Announcer;
   /** Number of users, such as limiters, between their attach() and detach(). */
@@ -108,6 +110,7 @@ export class RedisStore implements RemoteStore {
 
     const pinger = new Pinger({ calls, sha: script.sha, prefix, isCluster });
     const readiness = new Readiness({ commands, calls, shards, pinger, timer, watchPauses });
+    this.#calls = calls;
     this.#pinger = pinger;
     this.#readiness = readiness;
     this.#sender = new BatchSender({ commands, calls, shards, readiness }, settings);
@@ -117,6 +120,10 @@ export class RedisStore implements RemoteStore {
   use(policy: Policy): void {
     this.#pinger.use(policy);
     this.#dataWatch?.use(policy);
+  }
+
+  dropLateCalls(): void {
+    this.#calls.deadlines ??= new CallDeadlines();
   }
 
   check(part: Part): Thenable<Decision> {

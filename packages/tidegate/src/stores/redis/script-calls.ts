@@ -1,14 +1,16 @@
 // Sends calls of Lua scripts to Redis, and reports each to the telemetry. A call is repeated only if Redis has
-// certainly done nothing, which is so in two cases:
+// certainly done nothing, which is so in three cases:
 // - Redis does not have the script yet. The call then carries the script's text instead of its hash.
 // - The call has the wrong calendar windows. Lua has no time zones, so a call brings the boundaries of days and months
 //   around the time that it expects Redis to have. If Redis' clock is too far from that, the script does nothing.
+// - Redis' clock was wrong, and it has dropped a timely call as too late. See call-deadlines.ts.
 
-import { isBug } from "../../errors.ts";
+import { ARRIVED_LATE, isBug } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
+import type { CallDeadlines } from "./call-deadlines.ts";
 import { storeUnavailable } from "./faults.ts";
 import type { DataWatch } from "./health/data-watch.ts";
 import type { ScriptBatch } from "./protocol/batch.ts";
@@ -19,8 +21,8 @@ import type { Script } from "./script.ts";
 import { ScriptLoads } from "./script-loads.ts";
 import { CALL_TIMEOUT_MS } from "./timeouts.ts";
 
-/** Attempts for a call whose calendar windows do not contain Redis' time. */
-const CALENDAR_TRIES = 3;
+/** Attempts for a call whose calendar windows, or whose deadline, do not fit Redis' time. */
+const MAX_TRIES = 3;
 /** The keys of a call follow the command, the script or its hash, and their number. */
 const FIRST_KEY_INDEX = 3;
 /** The script appends this to its reply if it has met a count that it cannot read. */
@@ -67,6 +69,8 @@ export interface ScriptCallsOptions {
 export class ScriptCalls {
   /** Whether the last call has failed. */
   isFailing = false;
+  /** Undefined while Redis is to run every call, however late. */
+  deadlines: CallDeadlines | undefined;
 
   readonly #options: ScriptCallsOptions;
   readonly #loads = new ScriptLoads();
@@ -79,22 +83,38 @@ export class ScriptCalls {
     this.#options = options;
   }
 
-  /** Sends a batch, with the calendar windows around Redis' time. Returns the numbers of the reply. */
+  /**
+   * Sends a batch, with the calendar windows around Redis' time. Returns the numbers of the reply.
+   * @throws ARRIVED_LATE if Redis has dropped it.
+   */
   async sendBatch(batch: ScriptBatch, askedAt: number, tick: Tick): Promise<readonly number[]> {
     const { commands, script } = this.#options;
     const { timeoutMs } = batch;
     const mayPack = commands.sendForBytes !== undefined;
+    const deadlines = batch.mayBeDropped ? this.deadlines : undefined;
 
     for (let tries = 1; ; tries += 1) {
-      const args = batch.write(script.sha, askedAt + this.#redisAheadUs, mayPack);
+      const deadlineMs = deadlines?.findDeadlineMs(askedAt, timeoutMs);
+      const args = batch.write(script.sha, askedAt + this.#redisAheadUs, mayPack, deadlineMs);
       const call: ScriptCall = { operation: "evalsha", askedAt, timeoutMs, tick, args };
       const reply = this.#readBatchReply(call, await this.#send(call));
 
-      // If Redis' time is outside of the windows, the script returns only that time. The next attempt uses it.
+      // If Redis' time is outside of the windows or past the deadline, the script returns only that time.
       const hasOnlyTime = reply.length <= 1;
-      if (!hasOnlyTime || tries === CALENDAR_TRIES) return reply;
+      if (!hasOnlyTime) return reply;
+
+      const wasDropped = deadlineMs !== undefined && reply[0]! > deadlineMs * 1_000;
+      if (wasDropped) this.#handleDrop(call);
+      if (tries === MAX_TRIES) return reply;
       this.throwIfTimedOut(call);
     }
+  }
+
+  /** Returns only if the call was in time by our clock. Its next attempt then has no deadline. */
+  #handleDrop({ askedAt, timeoutMs }: CallTimeout): void {
+    const now = this.#options.clock.now();
+    if (now - askedAt >= timeoutMs * 1_000) throw ARRIVED_LATE;
+    this.deadlines?.suspend(now);
   }
 
   /** Sends a call that belongs to no batch. */
@@ -168,6 +188,7 @@ export class ScriptCalls {
     const reply = readRawReply(rawReply);
     if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
     this.#redisAheadUs = Number(reply[0]) - call.askedAt;
+    this.deadlines?.recordReply(call.askedAt, reply[0]!);
 
     const lastItem: unknown = reply[reply.length - 1];
     if (lastItem !== UNREADABLE_COUNT_MARK) return reply;

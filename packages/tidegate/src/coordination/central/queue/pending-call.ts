@@ -6,9 +6,16 @@
 //      └───────────────────────────────────┴──────── giveUp() ──────────┘
 //
 // A call that gives up is answered by the fallback of its kind. Its Cohort, the calls that began together with it, has
-// the timer and decides when to give up. The store's answer may still arrive after that, and is then "late".
+// the timer and decides when to give up. The store's answer may still arrive after that, and is then "late". If the
+// store has dropped the call as too late, and the fallback has allowed its request, it is sent again to be counted.
 
-import { isUnavailable, KeyUnavailableError, OVERLOADED, POSTPONED } from "../../../errors.ts";
+import {
+  ARRIVED_LATE,
+  isUnavailable,
+  KeyUnavailableError,
+  OVERLOADED,
+  POSTPONED,
+} from "../../../errors.ts";
 import type { Awaitable, Thenable } from "../../../ports/awaitable.ts";
 import type { Cohort } from "./cohort.ts";
 import type { Timeout } from "./timeout.ts";
@@ -22,6 +29,8 @@ export interface CallKind<Request, Answer> {
   arrived?(request: Request, answer: Answer, sentAt: number): void;
   /** Called if the answer arrives after the fallback's. */
   late?(request: Request, answer: Answer, sentAt: number): void;
+  /** Whether the store should still charge a request that has got this answer from the fallback. Default: no. */
+  isServed?(request: Request, answer: Answer): boolean;
 }
 
 /** How a call has ended. "dropped" is any end that shows nothing about the store's health, as from a cache. */
@@ -36,6 +45,8 @@ export interface CallSender {
   ended(call: AnyCall, end: CallEnd, stateBefore: CallState): void;
   /** Called if the store hands a call back without having run it, as on a locked row. */
   postponed(call: AnyCall): void;
+  /** Sends a call that is over again. Its answer will be late. */
+  resend(call: AnyCall): void;
 }
 
 export class PendingCall<Request, Answer> {
@@ -57,6 +68,8 @@ export class PendingCall<Request, Answer> {
   readonly #indexInCohort: number;
   #state: CallState = "waiting";
   #sentAt: number;
+  /** Whether the fallback has allowed the request, and the call has not been sent again since. */
+  #owesCharge = false;
   #resolveAnswer!: (answer: unknown) => void;
   #rejectAnswer!: (error: unknown) => void;
 
@@ -133,12 +146,16 @@ export class PendingCall<Request, Answer> {
     this.#resolveAnswer(answer);
   }
 
-  /** Handles an error of the store. POSTPONED and OVERLOADED mean that it is only busy, and has not run the call. */
+  /** Handles an error of the store. After POSTPONED, ARRIVED_LATE or OVERLOADED, it is up, but has not run the call. */
   receiveError(error: unknown): void {
     // Without a queue, nothing could send a postponed call again.
-    const isPostponed = error === POSTPONED && this.#sender !== undefined;
+    const isPostponed =
+      (error === POSTPONED || error === ARRIVED_LATE) && this.#sender !== undefined;
 
-    if (this.#state === "over") {
+    if (error === ARRIVED_LATE && this.#owesCharge) {
+      this.#owesCharge = false;
+      this.#sender?.resend(this);
+    } else if (this.#state === "over") {
       const isOutage = isUnavailable(error) && !isPostponed && error !== OVERLOADED;
       if (isOutage) this.cohort.recordLateError(error);
     } else if (isPostponed) {
@@ -165,7 +182,9 @@ export class PendingCall<Request, Answer> {
     this.#endWithError(error);
 
     try {
-      this.#resolveAnswer(this.kind.fallback(this.request, error));
+      const answer = this.kind.fallback(this.request, error);
+      this.#owesCharge = this.kind.isServed?.(this.request, answer) ?? false;
+      this.#resolveAnswer(answer);
     } catch (failure) {
       this.#rejectAnswer(failure);
     }

@@ -1,8 +1,8 @@
 -- The input of one call of the script: the time, the arguments and the stored values. See protocol/encode-call.ts.
 --
 --   KEYS      the keys of the policies | records and waiters | logs and permits
---   ARGV[1]   JSON: [accepts packed reply, end of calendars, policies and their checks]   see policies.lua
---   ARGV[2]   JSON: [number of keys to read, other commands]                              see command-list.lua
+--   ARGV[1]   JSON: [accepts packed reply, end of calendars, deadline, policies and their checks]   see policies.lua
+--   ARGV[2]   JSON: [number of keys to read, other commands]                                        see command-list.lua
 --
 -- All keys are in one Cluster slot. The arguments refer to a key by its position in KEYS. A call that has only checks
 -- has no ARGV[2]. All instants are in microseconds since 1970.
@@ -12,7 +12,8 @@ local Call = {}
 -- Indexes in ARGV[1].
 local ACCEPTS_PACKED_REPLY = 1
 local CALENDARS_END_HOUR = 2
-Call.FIRST_POLICY = 3
+local DEADLINE_MS = 3
+Call.FIRST_POLICY = 4
 
 -- Indexes in ARGV[2].
 local KEYS_TO_READ = 1
@@ -35,6 +36,11 @@ Call.values = redis.call('MGET', unpack(KEYS, 1, Call.list and Call.list[KEYS_TO
 
 function Call.acceptsPackedReply()
   return Call.policies[ACCEPTS_PACKED_REPLY]
+end
+
+-- Whether the callers have stopped waiting, see call-deadlines.ts. The deadline is false if the call must run anyway.
+function Call.isTooLate()
+  return Call.policies[DEADLINE_MS] and Call.now > Call.policies[DEADLINE_MS] * 1000
 end
 
 local function isOutsideSpan(endUs)

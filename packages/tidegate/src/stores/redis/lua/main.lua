@@ -17,8 +17,8 @@ require('expiry')
 local PlainChecks = require('plain-checks')
 local PlainTakes = require('plain-takes')
 
-if Call.hasOutdatedCalendars() then
-  -- Nothing has changed. The client sets its estimate of our clock, and calls again.
+if Call.isTooLate() or Call.hasOutdatedCalendars() then
+  -- Nothing has changed. The client sets its estimate of our clock, and may call again.
   return { Call.now }
 end
 

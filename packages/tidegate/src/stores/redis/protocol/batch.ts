@@ -35,6 +35,8 @@ export class ScriptBatch {
   size = 0;
   /** Longest timeout of its policies, in milliseconds. The call is not sent later than that. */
   timeoutMs = 0;
+  /** Whether Redis may drop the call after that timeout. It may not if a command has to run even if it is late. */
+  mayBeDropped = true;
   /** The function that has assigned its keys to one server, if Redis has several. */
   readonly groupOf: Shards["groupOf"];
   readonly nameOf: KeyNames;
@@ -78,6 +80,7 @@ export class ScriptBatch {
       this.#moveChecksToList(parts[index]!.policy, callKey);
     }
     this.#listed.push({ pending, parts, keys });
+    if (!onlyDecides(pending)) this.mayBeDropped = false;
 
     this.#waiting.push(pending);
     this.size += parts.length;
@@ -116,6 +119,8 @@ export class ScriptBatch {
     if (ownSection === undefined) {
       this.#byPolicy.push({ policy, keys: [callKey], laterKeys: undefined });
       this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
+      // Under "hybrid", a check may be the payment for requests that were allowed on credit.
+      if (policy.takesCredit) this.mayBeDropped = false;
     } else {
       ownSection.laterKeys ??= new Map();
       ownSection.laterKeys.set(key, callKey);
@@ -128,10 +133,11 @@ export class ScriptBatch {
    * Returns the call, as the arguments of a Redis command.
    * @param nowUs estimate of Redis' time, for calendar windows.
    * @param mayPack whether the client can read a reply that is not text.
+   * @param deadlineMs on Redis' clock.
    */
-  write(sha: string, nowUs: number, mayPack = false): string[] {
+  write(sha: string, nowUs: number, mayPack = false, deadlineMs?: number): string[] {
     // The batch stands in for its `nameOf` and `groupOf`, which saves an object.
-    return encodeCall(sha, this.#byPolicy, this.#listed, this, nowUs, mayPack);
+    return encodeCall(sha, this.#byPolicy, this.#listed, this, nowUs, mayPack, deadlineMs);
   }
 
   /**
@@ -222,6 +228,11 @@ export class ScriptBatch {
       rejectPending(pending, error);
     }
   }
+}
+
+/** Whether it only asks for a decision. Any other command, such as a refund, records something that has happened. */
+function onlyDecides({ command }: Pending): boolean {
+  return command === undefined || (command.kind === "take" && !command.chargeDenied);
 }
 
 function findKey({ keys, laterKeys }: KeysOfPolicy, key: string): CallKey | undefined {

@@ -7,8 +7,8 @@
 // For example, ann checks once and bob twice, under a fixed window of 100 a minute:
 //
 //   EVALSHA <sha> 2 tidegate:v3:{api:ann} tidegate:v3:{api:bob}
-//     [false,false, 6,"fw,60000000|","fw",100,6e7,false, true, [1,5]]
-//      settings     the policy (encode-policy.ts)        ann   bob
+//     [false,false,1767225600250, 6,"fw,60000000|","fw",100,6e7,false, true, [1,5]]
+//      settings and deadline      the policy (encode-policy.ts)        ann   bob
 
 import type { Policy } from "../../../policy/policy.ts";
 import { AuxiliaryKeys, type KeyPlacement } from "./auxiliary-keys.ts";
@@ -49,6 +49,7 @@ const PEEK_COST = -1;
  * Returns the call, as the arguments of a Redis command. The parameters are positional for speed.
  * @param nowUs estimate of Redis' time, for calendar windows.
  * @param mayPack whether the client can read a reply that is not text.
+ * @param deadlineMs the time on Redis' clock after which the script does nothing.
  */
 export function encodeCall(
   sha: string,
@@ -57,6 +58,7 @@ export function encodeCall(
   placement: KeyPlacement,
   nowUs: number,
   mayPack: boolean,
+  deadlineMs: number | undefined,
 ): string[] {
   // For speed, all keys go straight into this array, and their number is filled in afterwards.
   const args = ["EVALSHA", sha, ""];
@@ -71,7 +73,7 @@ export function encodeCall(
   }
   args[KEY_COUNT_INDEX] = String(countKeys(args));
 
-  args.push(encodePolicies(groups, nowUs, mayPack));
+  args.push(encodePolicies(groups, nowUs, mayPack, deadlineMs));
   if (list !== undefined) args.push(list);
   return args;
 }
@@ -115,7 +117,12 @@ function countKeys(args: readonly string[]): number {
 }
 
 /** Returns ARGV[1]. The JSON is joined by hand, because the text of each policy is cached. */
-function encodePolicies(groups: readonly KeysOfPolicy[], nowUs: number, mayPack: boolean): string {
+function encodePolicies(
+  groups: readonly KeysOfPolicy[],
+  nowUs: number,
+  mayPack: boolean,
+  deadlineMs: number | undefined,
+): string {
   let json = "";
   // The hour until which the boundaries of calendar windows are valid, if any policy has such a window.
   let calendarsEndHour: number | undefined;
@@ -128,7 +135,7 @@ function encodePolicies(groups: readonly KeysOfPolicy[], nowUs: number, mayPack:
     json += encoded.json;
     for (const callKey of keys) json += encodeChecks(callKey);
   }
-  return `[${mayPack},${calendarsEndHour ?? false},${json}]`;
+  return `[${mayPack},${calendarsEndHour ?? false},${deadlineMs ?? false},${json}]`;
 }
 
 /** Returns a comma and the JSON for the checks of a key: the cost of a single one, or a list of costs. */
