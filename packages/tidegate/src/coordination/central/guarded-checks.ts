@@ -35,6 +35,7 @@ export class GuardedChecks {
     arrived: (check, decision, sentAt) => this.#recordAnswer(check, decision, sentAt),
     fallback: (check, error) =>
       error === OVERLOADED ? this.#decideInOverload(check) : this.#decideInOutage(check),
+    isServed: ({ operation }, { allowed }) => operation === "check" && allowed,
     late: (check, decision, sentAt) => this.#recordLateAnswer(check, decision, sentAt),
   };
 

@@ -30,6 +30,7 @@ export class GuardedTakes {
     send: (tracked) => tracked.send(),
     arrived: ({ take }, outcome, sentAt) => this.#recordAnswer(take, outcome, sentAt),
     fallback: (tracked, error) => this.#giveUp(tracked, error),
+    isServed: (_tracked, { decision }) => decision.allowed,
     late: (tracked, outcome, sentAt) => {
       this.#liftBlocks(tracked.take, outcome, sentAt);
       this.#dropRefutedDenials(tracked.take, outcome, sentAt);
