@@ -43,6 +43,13 @@ policies:
     limits: [{ name: tokens, algorithm: token-bucket, capacity: 100, refill: 1/d, unit: tokens }]
   load:
     limits: [{ name: load, algorithm: concurrency, limit: 10, ttl: 10m }]
+  work: &work
+    onStoreFailure: deny
+    limits:
+      - { name: units, algorithm: token-bucket, capacity: 1000, refill: 1/d }
+      - { name: running, algorithm: concurrency, limit: 1000, ttl: 10m }
+  open-work: { <<: *work, onStoreFailure: allow }
+  local-work: { <<: *work, onStoreFailure: local }
   user: *two
   month:
     thresholds: { month: [80%] }
@@ -600,6 +607,43 @@ cases:
     - open: { url: [lossy, service] }
     - { check: { policy: many }, expect: { allowed: true, source: fail-open } }
     - { check: { policy: many }, expect: { source: local, remaining: 998 } }
+
+  a reservation whose answer is lost is cancelled if the fallback denies it:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: disconnect
+    - { reserve: { policy: work, cost: 100 }, expect: { allowed: false, source: fail-closed } }
+    - { sent: { method: settle, having: answer is lost }, eventually: true }
+    - open: {}
+    - { usage: { policy: work }, eventually: true, expect: &nothing { limits.0.remaining: 1000, limits.1.remaining: 1000 } }
+
+  a reservation that arrives after its cancellation takes nothing:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: delay
+    - { reserve: { policy: work, cost: 100 }, expect: { allowed: false, source: fail-closed } }
+    - { sent: { method: settle, having: after its cancellation }, eventually: true }
+    - service: deliver
+    - { usage: { policy: work }, expect: *nothing }
+    - { reserve: { policy: work, cost: 100 }, expect: { allowed: true, remaining: 900 } }
+
+  a late reservation whose work has run is charged, and holds no permit:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: delay
+    - { reserve: { policy: open-work, cost: 100 }, expect: { allowed: true, source: fail-open } }
+    - { sent: { method: settle, having: work has run }, eventually: true }
+    - service: deliver
+    - { usage: { policy: open-work }, expect: { limits.0.used: 100, limits.0.held: 0, limits.1.remaining: 1000 } }
+
+  a lost reservation gets the true cost of the one that the fallback has counted:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: delay
+    - { reserve: { policy: local-work, cost: 100 }, expect: { allowed: true, source: fallback } }
+    - service: deliver
+    - { settle: { used: 30 }, expect: { settled: true } }
+    - { usage: { policy: local-work }, eventually: true, expect: { limits.0.used: 30, limits.1.remaining: 1000 } }
 
   a frozen service opens the circuit, and closes it when it thaws:
     - open: { url: [counted], timeoutMs: 500 }

@@ -5,6 +5,7 @@ package tidegate
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"time"
 
@@ -20,6 +21,7 @@ type decisionCall struct {
 	method   method
 	requests []Request
 	hint     *waiterHint // nil unless the call comes from Schedule
+	newID    string      // of a reserve whose caller has chosen no ID
 }
 
 // decide makes a call, and returns its decision as a reservation, which may hold nothing. If ctx ends first, the call
@@ -31,6 +33,9 @@ func (c *Client) decide(ctx context.Context, call decisionCall) (*Reservation, e
 
 	// The caller may reuse its arguments while the call goes on.
 	call.requests = cloneRequests(call.requests)
+	if call.needsNewID() {
+		call.newID = rand.Text()
+	}
 	encoded, err := encodeCall(call.method, call.body())
 	if err != nil {
 		return nil, err
@@ -70,7 +75,11 @@ func (c *Client) finishDecision(call decisionCall, callTicket ticket) (*Reservat
 		c.log.WarnThrottled(warnTooBusy)
 	}
 	if errors.Is(err, ErrUnavailable) {
+		lost, isLost := errors.AsType[lostAnswerError](err)
 		reservation, err = c.fallback.decide(c.remote.catalog.Load(), call, err)
+		if isLost && call.newID != "" {
+			c.endLostReservation(call, lost.receiver, reservation)
+		}
 	}
 	if err != nil {
 		return nil, err

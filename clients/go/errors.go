@@ -18,6 +18,14 @@ var ErrClosed = errors.New("tidegate: the client is closed, so the job has not s
 // errOverload leads to a denial under every failure mode. Otherwise a flood could switch its own limit off.
 var errOverload = fmt.Errorf("%w: the client has more calls than it can make in time", ErrUnavailable)
 
+// A lostAnswerError is an [ErrUnavailable] of a call that an endpoint may have received, and may still carry out.
+type lostAnswerError struct {
+	error
+	receiver *endpoint
+}
+
+func (e lostAnswerError) Unwrap() error { return e.error }
+
 // A Problem has the problem details of RFC 9457. As an error it is a mistake, such as an unknown policy, a wrong
 // argument or a missing permission.
 type Problem struct {

@@ -64,15 +64,18 @@ func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 		}
 
 		received, err := x.tryEndpoint(e, deadline)
-		if err == nil || errors.Is(err, errOverload) {
-			return received, err
+		if err == nil {
+			return received, nil
+		}
+		if errors.Is(err, errOverload) {
+			return reply{}, markAsLost(err, e)
 		}
 
 		if isPing := x.callCount == 0; isPing {
 			// A ping charges nothing and delays no request, so each endpoint gets the whole timeout.
 			start = time.Now()
 		} else if !isSafeToResend(err) {
-			break
+			return reply{}, markAsLost(r.outageError(), e)
 		}
 	}
 	return reply{}, r.outageError()
@@ -119,6 +122,14 @@ func (x *exchange) tryEndpoint(e *endpoint, deadline time.Time) (reply, error) {
 // warnQueuedCalls records that a call has failed. Until the next reply, the wait of the queued calls then counts
 // towards their timeout, so that they do not time out one after another.
 func (r *remote) warnQueuedCalls() { r.failedAt.setNow() }
+
+// markAsLost adds the endpoint that may have received a call to the error of an outage or an overload.
+func markAsLost(err error, receiver *endpoint) error {
+	if !errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return lostAnswerError{error: err, receiver: receiver}
+}
 
 // isSafeToResend reports whether a failed attempt has certainly charged nothing.
 func isSafeToResend(err error) bool {

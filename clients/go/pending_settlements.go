@@ -93,7 +93,7 @@ func (p *pendingSettlements) finish(s *pendingSettlement, receipt Receipt, err e
 	switch {
 	case err != nil:
 		p.log.WarnThrottled(warnSettlementLost)
-	case receipt.foundNothing() && s.body.Used != nil:
+	case receipt.foundNothing() && s.body.Used != nil && !s.hold.isLost:
 		// Without Used, nothing is lost: an earlier attempt may have released the permits.
 		p.log.WarnThrottled(warnReservationGone)
 	}

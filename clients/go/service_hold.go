@@ -31,6 +31,7 @@ type serviceHold struct {
 	granter   *endpoint // later calls try it first
 	ref       holdRef
 	expiresAt time.Time // until then, a settlement is worth retrying
+	isLost    bool      // its answer never came, so it may not exist
 }
 
 // extend restarts the ttl, and reports whether the service still has the reservation.
@@ -50,11 +51,7 @@ func (h *serviceHold) extend() (isHeld bool, err error) {
 
 // settle sends a settlement. If that gets no answer, it is retried in the background.
 func (h *serviceHold) settle(settlement Settlement) (Receipt, error) {
-	body := settleBody{holdRef: h.ref, Used: settlement.Used}
-	if settlement.UsedEach != nil {
-		body.Used = settlement.UsedEach
-	}
-
+	body := h.bodyOf(settlement)
 	receipt, err := h.sendSettlement(body)
 	if errors.Is(err, ErrUnavailable) {
 		isPending := h.pending.add(h, body)
@@ -64,6 +61,16 @@ func (h *serviceHold) settle(settlement Settlement) (Receipt, error) {
 		h.remote.log.WarnThrottled(warnReservationGone)
 	}
 	return receipt, err
+}
+
+// settleLater leaves a settlement to the background.
+func (h *serviceHold) settleLater(settlement Settlement) { h.pending.add(h, h.bodyOf(settlement)) }
+
+func (h *serviceHold) bodyOf(settlement Settlement) settleBody {
+	if settlement.UsedEach != nil {
+		return settleBody{holdRef: h.ref, Used: settlement.UsedEach}
+	}
+	return settleBody{holdRef: h.ref, Used: settlement.Used}
 }
 
 func (h *serviceHold) sendSettlement(body settleBody) (Receipt, error) {

@@ -68,6 +68,7 @@ type callBody struct {
 
 	// The options of particular methods.
 	ID           losslessString `json:"id,omitempty"`       // check, reserve, guard and refund
+	NewID        string         `json:"newId,omitempty"`    // reserve
 	TTL          string         `json:"ttl,omitempty"`      // reserve
 	Duration     string         `json:"duration,omitempty"` // block
 	Waiter       *waiterHint    `json:"waiter,omitempty"`   // reserve
@@ -100,7 +101,7 @@ func (call decisionCall) body() callBody {
 			body.Requests = append(body.Requests, requestBody(request))
 		}
 	}
-	body.Waiter = call.hint
+	body.Waiter, body.NewID = call.hint, call.newID
 	if call.method == methodPeek {
 		return body
 	}

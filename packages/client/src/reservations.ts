@@ -6,7 +6,10 @@
 //
 //   the caller has aborted                                  settled with 0 units
 //   the answer is late or lost, and the fallback denied     settled with 0 units
-//   the answer is late or lost, and the fallback allowed    the work runs, so the estimate stays charged
+//   the answer is late or lost, and the fallback allowed    settled like the fallback's reservation
+//
+// That settlement may overtake the reservation, as if it goes to another service than a frozen one. The store then
+// keeps it for the reservation, so one answer to it is enough.
 
 import type { Held, Requests, Reservation, Settlement, Used } from "tidegate";
 import {
@@ -20,7 +23,7 @@ import {
   validateCost,
 } from "tidegate/internal";
 import { MAX_RECORD_MS, rejectBareNumber } from "tidegate/internal/options";
-import { messageOf } from "tidegate/internal/platform";
+import { messageOf, withResolvers } from "tidegate/internal/platform";
 import { failOpen } from "./fallback/uncounted.ts";
 import type { Remote } from "./remote.ts";
 import type { RequestDenials } from "./remote-call.ts";
@@ -29,11 +32,17 @@ import { heldBody, listIn, type RequestsBody, requestsBody, withId } from "./req
 /** In place of the units used: the settlement only releases the permits, and the estimate stays charged. */
 const KEEP_ESTIMATE = undefined;
 
+/** A symbol, so that the link survives a copy of a reservation, but stays out of its JSON. */
+const ON_SETTLE = Symbol("onSettle");
+
+/** A reservation of the fallback passes its true cost on, because the service may have charged the same call. */
+type LinkedHeld = Held & { readonly [ON_SETTLE]?: (used: Used) => void };
+
 /** Receives each settlement as it starts, so that waiting jobs can be woken when it ends. */
 type FollowSettlement = (held: Held, result: Promise<Settlement>) => Promise<Settlement>;
 
 /** Ends a reservation that its caller will never settle. */
-type Abandon = (held: Held, used: number | undefined) => void;
+type Abandon = (held: Held, used: Used) => void;
 
 type ReserveArguments = Parameters<Reservations["reserve"]>;
 type ReserveOptions = NonNullable<ReserveArguments[1]>;
@@ -68,12 +77,17 @@ async function reserve(
   // With an id of its own choice, the client can settle even if the answer is lost.
   const generatedId = id === undefined ? createSystemId() : undefined;
 
+  const trueCost = withResolvers<Used>();
+
   const body = { ...withId(requested, id), ttl, ...hints, newId: generatedId };
   const result: Promise<Reservation> = remote.call(
     { method: "reserve", body },
     {
       maxQueueMs,
-      fallback: (denials) => reserveInFallback(remote, requested, denials, { id, ttl }, hints),
+      async fallback(denials) {
+        const reservation = await reserveInFallback(remote, requested, denials, { id, ttl }, hints);
+        return { ...reservation, [ON_SETTLE]: trueCost.resolve };
+      },
       // This runs only after the timeout, so `result` is that of the fallback.
       async late(lateReservation: Reservation | undefined) {
         const ofFallback = await result.catch(() => undefined);
@@ -81,13 +95,20 @@ async function reserve(
 
         // If the answer is lost, the id is enough to settle.
         const held = lateReservation ?? { ...requested, id: generatedId, ttlMs: MAX_RECORD_MS };
-        abandon(held, ofFallback?.allowed ? KEEP_ESTIMATE : 0);
+        if (!ofFallback?.allowed) return abandon(held, 0);
+
+        // A caller need not settle a reservation that holds nothing. Unless it already has, the estimate stays.
+        if (holdsNothing(ofFallback)) trueCost.resolve(KEEP_ESTIMATE);
+        abandon(held, await trueCost.promise);
       },
     },
   );
   const reservation = await result;
 
-  if (signal?.aborted && generatedId !== undefined) abandon(reservation, 0);
+  if (signal?.aborted && generatedId !== undefined) {
+    trueCost.resolve(0);
+    abandon(reservation, 0);
+  }
 
   // A provisional denial is not final: its caller waits for a permit, and asks again.
   const isFinal = !("provisional" in reservation);
@@ -111,12 +132,13 @@ async function reserveInFallback(
 }
 
 /** Settles a reservation at the side that granted it. */
-async function settle(remote: Remote, reservation: Held, used: Used): Promise<Settlement> {
+async function settle(remote: Remote, reservation: LinkedHeld, used: Used): Promise<Settlement> {
   const held = heldBody(reservation);
   // JSON would turn NaN into null, which keeps the estimate.
   for (const cost of [used].flat()) {
     if (cost !== undefined) validateCost(cost, "used");
   }
+  reservation[ON_SETTLE]?.(used);
 
   const local = await remote.changeInFallback((limiter) => limiter.settle(held, used));
   if (local !== undefined) return local;

@@ -37,6 +37,12 @@ interface ProxyState {
   isCut: boolean;
   /** Each call is dropped, but its connection stays open and silent. */
   isHung: boolean;
+  /** Each call of `reserve` loses its connection, and is kept for later, as in the socket of a frozen service. */
+  isDelaying: boolean;
+  /** Each function passes one of those calls on. */
+  delayed: (() => Promise<unknown>)[];
+  /** The calls that the service has not answered yet. */
+  inFlight: Set<Promise<unknown>>;
   bodies: string[];
   events: ProxyEvent[];
 }
@@ -85,6 +91,12 @@ export async function startAddresses(settings: { policies: object; access: objec
       proxy.isHung = true;
     },
     mend: () => (proxy.isCut = false),
+    delay: () => (proxy.isDelaying = true),
+    async deliver() {
+      proxy.isDelaying = false;
+      await Promise.all(proxy.inFlight);
+      await Promise.all(proxy.delayed.splice(0).map((pass) => pass()));
+    },
   };
 
   return {
@@ -125,6 +137,9 @@ function createObstacles(service: string) {
     isConnected: true,
     isCut: false,
     isHung: false,
+    isDelaying: false,
+    delayed: [],
+    inFlight: new Set(),
     bodies: [],
     events: [],
   };
@@ -163,7 +178,16 @@ function createObstacles(service: string) {
 
         const { authorization = "" } = request.headers;
         const headers = { authorization, "content-type": "application/json" };
-        const answer = await fetch(`${service}/v1/batch`, { method: "POST", headers, body });
+        const pass = () => fetch(`${service}/v1/batch`, { method: "POST", headers, body });
+        if (proxy.isDelaying && body.includes('"method":"reserve"')) {
+          proxy.delayed.push(pass);
+          response.destroy();
+          return;
+        }
+
+        const passing = pass();
+        proxy.inFlight.add(passing);
+        const answer = await passing.finally(() => proxy.inFlight.delete(passing));
         if (isLossy || !proxy.isConnected) response.destroy();
         else response.writeHead(answer.status).end(await answer.text());
       } catch {

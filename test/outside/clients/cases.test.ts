@@ -89,7 +89,14 @@ for (const [name, steps] of Object.entries(table.cases)) {
 }
 
 function resetProxy(): void {
-  Object.assign(addresses.proxy, { isConnected: true, isCut: false, isHung: false, bodies: [] });
+  Object.assign(addresses.proxy, {
+    isConnected: true,
+    isCut: false,
+    isHung: false,
+    isDelaying: false,
+    delayed: [],
+    bodies: [],
+  });
 }
 
 async function changeService(action: string): Promise<void> {

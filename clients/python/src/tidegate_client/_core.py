@@ -4,6 +4,7 @@ Each calls the service. If that is unavailable, the fallback decides by the cata
 A reservation has a hold at one of the two: the units and permits that it keeps until it is settled.
 """
 
+import copy
 import os
 import re
 import time
@@ -52,6 +53,8 @@ class Core:
 
     def decide(self, method: str, body: Json) -> Decision:
         """Make a call that returns a decision. If the service does not answer, the fallback decides."""
+        if method == "reserve":
+            body = _with_new_id(body)
         try:
             url, answer = self.remote.call(method, body)
         except UnavailableError as error:
@@ -70,7 +73,14 @@ class Core:
         is_overload = isinstance(error, OverloadError)
         if is_overload:
             self._log.warn(TOO_BUSY)
-        return self._fallback.decide(self.remote.catalog, method, body, is_overload=is_overload)
+
+        decision = None
+        try:
+            decision = self._fallback.decide(self.remote.catalog, method, body, is_overload=is_overload)
+        finally:
+            if error.received_by and "newId" in body:
+                self._end_lost_reservation(error.received_by, body, decision)
+        return decision
 
     def guard(self, body: Json) -> Decision:
         """Decide for a middleware. If the request's plan does not exist, the policy's default limits apply."""
@@ -186,11 +196,35 @@ class Core:
         self._keeper.close()
         self.remote.close()
 
+    def _end_lost_reservation(self, url: str, body: Json, of_fallback: Decision | None) -> None:
+        """Settle a reservation that the service may have granted, or may grant later, as when it was frozen.
+
+        If the settlement overtakes the reservation, the store keeps it for the reservation. So one answer is enough.
+        """
+        lost = self._keeper.keep_lost(url, body)
+
+        def settle(used: Used) -> None:
+            self._keeper.settle_later(lost, without_none(used=copy.deepcopy(used)))
+
+        if of_fallback is None or not of_fallback.allowed:
+            settle(0)
+        elif isinstance(hold := slot_of(of_fallback).peek(), LocalHold):
+            hold.on_settle = settle
+        else:
+            # The work runs, and nobody will settle it. Release the permits, and keep the estimate.
+            settle(None)
+
     def _reserve_for_job(self, body: Json) -> Reply:
         """Like decide(), but keep the service's hints for waiting jobs."""
+        body = _with_new_id(body)
         sent_at = time.monotonic()
         try:
             url, answer = self.remote.call("reserve", body)
         except UnavailableError as error:
             return Reply(self.fall_back("reserve", body, error), sent_at)
         return parse_reply(self.read_answer(url, answer), sent_at, answer["result"])
+
+
+def _with_new_id(body: Json) -> Json:
+    """Give a reservation an id, unless it has one. With it, the client can settle even if the answer is lost."""
+    return body if "id" in body else body | {"newId": os.urandom(12).hex()}

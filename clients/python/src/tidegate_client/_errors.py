@@ -8,6 +8,9 @@ class TidegateError(Exception):
 class UnavailableError(TidegateError):
     """The service has not answered a call that no policy can decide, such as `usage` or `ping`."""
 
+    received_by: str | None = None
+    """The URL of an endpoint that may have received the call, and may still carry it out."""
+
 
 class OverloadError(UnavailableError):
     """The client could not make a call in time. The request is denied, so that no flood switches a limit off."""

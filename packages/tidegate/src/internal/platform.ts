@@ -2,7 +2,7 @@
 // other packages all depend on the library, so they import these instead of keeping copies. It is no public API.
 
 export { countUpTo, setNewest } from "../platform/collections.ts";
-export { groupBy } from "../platform/es2024.ts";
+export { groupBy, withResolvers } from "../platform/es2024.ts";
 export { LargeMap } from "../platform/large-map.ts";
 export { messageOf } from "../platform/message-of.ts";
 export { IS_NODE } from "../platform/node-module.ts";

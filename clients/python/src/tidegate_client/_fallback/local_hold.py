@@ -2,6 +2,7 @@
 
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from .._catalog import Limit, has_permits
@@ -40,6 +41,8 @@ class LocalHold:
 
     def __init__(self, lock: threading.RLock) -> None:
         """`lock` is the one that guards the buckets."""
+        # Passes the settlement on, if the service may have charged the same call.
+        self.on_settle: Callable[[Used], None] | None = None
         self._lock = lock
         self._charges_by_request: list[list[Charge]] = []
 
@@ -64,6 +67,8 @@ class LocalHold:
             for index, charges in enumerate(self._charges_by_request):
                 for charge in charges:
                     charge.settle(_used_by(used, index))
+        if self.on_settle:
+            self.on_settle(used)
 
     def roll_back(self) -> None:
         """Return everything that was taken."""

@@ -56,6 +56,17 @@ class Keeper:
         self._schedule(hold, hold.extend_interval)
         return hold
 
+    def keep_lost(self, url: str, body: Json) -> ServiceHold:
+        """Track the reservation of a call whose answer was lost, for settle_later(). It gets no extensions."""
+        hold = ServiceHold.from_lost_call(url, body)
+        size = _estimate_bytes(hold, {})
+        if self._retry_memory.acquire(size):
+            hold.pending_bytes = size
+            self._schedule(hold, hold.extend_interval)
+        else:
+            self._log.warn(SETTLEMENT_LOST)
+        return hold
+
     def extend(self, hold: ServiceHold) -> bool:
         """Restart the ttl. Return False if the service no longer has the reservation."""
         sent_at = time.monotonic()
@@ -101,7 +112,7 @@ class Keeper:
         is_pending = bool(result.get("pending"))
         # If an earlier attempt has released the permits, the service has forgotten them, and nothing is lost.
         is_repeated_release = hold.has_failed_settlement and "used" not in fields
-        if not (result["settled"] or is_pending or is_repeated_release):
+        if not (result["settled"] or is_pending or is_repeated_release or hold.is_lost):
             self._log.warn(RESERVATION_GONE)
         return Settlement(settled=result["settled"], pending=is_pending, crossed=parse_crossings(result))
 
@@ -114,7 +125,7 @@ class Keeper:
 
     def _queue_retry(self, hold: ServiceHold, fields: Json) -> bool:
         """Let the thread repeat a settlement. Return False if too many are pending already."""
-        size = BYTES_PER_SETTLEMENT + BYTES_PER_CHARACTER * len(repr((hold.body, fields)))
+        size = _estimate_bytes(hold, fields)
         if not self._retry_memory.acquire(size):
             self._log.warn(SETTLEMENT_LOST)
             return False
@@ -184,6 +195,10 @@ class Keeper:
         self._retry_memory.release(pending_bytes)
         if warning:
             self._log.warn(warning)
+
+
+def _estimate_bytes(hold: ServiceHold, fields: Json) -> int:
+    return BYTES_PER_SETTLEMENT + BYTES_PER_CHARACTER * len(repr((hold.body, fields)))
 
 
 class _MemoryBudget:

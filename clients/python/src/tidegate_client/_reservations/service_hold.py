@@ -8,9 +8,12 @@ from dataclasses import dataclass
 from typing import Self
 
 from .._errors import TidegateError, UnavailableError
-from .._requests import Json
+from .._requests import Json, requests_in
 
 EXTENSIONS_PER_TTL = 3
+
+MAX_TTL_SECONDS = 86_400
+REQUEST_FIELDS = ("policy", "key", "cost", "plan", "limits")
 
 
 @dataclass(eq=False, kw_only=True)
@@ -30,6 +33,8 @@ class ServiceHold:
     """If set, the next call settles with these fields. Otherwise it extends."""
     pending_bytes: int = 0
     """The memory that is counted for it while a failed settlement waits for its retry."""
+    is_lost: bool = False
+    """Whether its answer never came, so that it may not exist."""
 
     @classmethod
     def from_result(cls, url: str, result: Json) -> Self:
@@ -43,6 +48,21 @@ class ServiceHold:
             ttl=ttl,
             extend_interval=min(ttl, permit_ttl) / EXTENSIONS_PER_TTL,
             expires_at=time.monotonic() + ttl,
+        )
+
+    @classmethod
+    def from_lost_call(cls, url: str, body: Json) -> Self:
+        """Describe the reservation that a call with a `newId` may have made, with the longest possible ttl."""
+        requests = [
+            {name: request[name] for name in REQUEST_FIELDS if name in request} for request in requests_in(body)
+        ]
+        return cls(
+            url=url,
+            body={"id": body["newId"], "requests": requests, "ttlMs": MAX_TTL_SECONDS * 1000},
+            ttl=MAX_TTL_SECONDS,
+            extend_interval=MAX_TTL_SECONDS,
+            expires_at=time.monotonic() + MAX_TTL_SECONDS,
+            is_lost=True,
         )
 
     @property

@@ -146,13 +146,15 @@ class Remote:
 
             try:
                 return endpoint.url, self._try_endpoint(endpoint, batch, deadline)
+            except OverloadError as error:
+                raise _mark_as_lost(error, endpoint) from None
             except CALL_FAILURES as error:
                 is_ping = batch.call_count == 0
                 if is_ping:
                     # A ping charges nothing and delays no request, so each endpoint gets the whole timeout.
                     timeout_start = monotonic()
                 elif not isinstance(error, NotSentError):
-                    break
+                    raise _mark_as_lost(self._outage_error(), endpoint) from None
         raise self._outage_error()
 
     def _try_endpoint(self, endpoint: Endpoint, batch: Batch, deadline: float) -> list[Json]:
@@ -226,3 +228,10 @@ class Remote:
 
         reasons = [f"{endpoint.url}: {endpoint.last_failure}" for endpoint in self._endpoints if endpoint.last_failure]
         return UnavailableError(f"the service is unavailable ({'; '.join(reasons)})")
+
+
+def _mark_as_lost(error: TidegateError, endpoint: Endpoint) -> TidegateError:
+    """Add the endpoint that may have received a call to the error of an outage or an overload."""
+    if isinstance(error, UnavailableError):
+        error.received_by = endpoint.url
+    return error
