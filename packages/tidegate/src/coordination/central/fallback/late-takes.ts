@@ -71,8 +71,8 @@ export class TrackedTake {
 
     const settlement = this.#buildLateSettlement();
     if (settlement !== undefined) {
-      // If this fails, the units return with time, and the permits when their ttl ends.
-      Promise.resolve(store.run(settlement)).catch(() => undefined);
+      // The store may fail again. The take then ends like one without an answer.
+      Promise.resolve(store.run(settlement)).catch(() => retries.start(this.take));
     }
   }
 
