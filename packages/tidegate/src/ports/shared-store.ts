@@ -66,8 +66,9 @@ export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnectio
   /**
    * From now on, it may reject a check or a take with ARRIVED_LATE, instead of running it after its timeout. The caller
    * must send such a call again if it still wants the charge.
+   * @param isWanted selects the policies. The calls of others may be dropped too, if they are sent together.
    */
-  dropLateCalls?(): void;
+  dropLateCalls?(isWanted: (policy: Policy) => boolean): void;
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**

@@ -6,23 +6,33 @@
 // takes a whole timeout longer than the last one did, and never because Redis is distant or steadily slow.
 
 import { MINUTE_US } from "../../platform/time-units.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { ScriptBatch } from "./protocol/batch.ts";
 
 /** How long calls go without a deadline after one was dropped although it was in time. */
 const SUSPENSION_US = MINUTE_US;
 
 /** All instants are in microseconds, unless their name ends in "Ms". */
 export class CallDeadlines {
+  readonly #isWanted: (policy: Policy) => boolean;
   /** Undefined until the first reply. */
   #lagUs: number | undefined;
   #suspendedAt = Number.NEGATIVE_INFINITY;
 
+  /** @param isWanted whether the calls of a policy need a deadline. */
+  constructor(isWanted: (policy: Policy) => boolean) {
+    this.#isWanted = isWanted;
+  }
+
   /** Returns the deadline of a call, in milliseconds of Redis' clock; undefined if it gets none. */
-  findDeadlineMs(askedAt: number, timeoutMs: number): number | undefined {
+  findDeadlineMs(batch: ScriptBatch, askedAt: number): number | undefined {
+    if (!batch.mayBeDropped || !batch.hasPolicy(this.#isWanted)) return undefined;
+
     // Our own clock may step back too.
     const isSuspended = Math.abs(askedAt - this.#suspendedAt) < SUSPENSION_US;
     if (this.#lagUs === undefined || isSuspended) return undefined;
 
-    return Math.ceil((askedAt + this.#lagUs) / 1_000 + timeoutMs);
+    return Math.ceil((askedAt + this.#lagUs) / 1_000 + batch.timeoutMs);
   }
 
   recordReply(askedAt: number, redisTime: number): void {

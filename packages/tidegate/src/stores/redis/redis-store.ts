@@ -122,8 +122,8 @@ export class RedisStore implements RemoteStore {
     this.#dataWatch?.use(policy);
   }
 
-  dropLateCalls(): void {
-    this.#calls.deadlines ??= new CallDeadlines();
+  dropLateCalls(isWanted: (policy: Policy) => boolean): void {
+    this.#calls.deadlines = new CallDeadlines(isWanted);
   }
 
   check(part: Part): Thenable<Decision> {

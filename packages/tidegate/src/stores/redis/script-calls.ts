@@ -91,10 +91,9 @@ export class ScriptCalls {
     const { commands, script } = this.#options;
     const { timeoutMs } = batch;
     const mayPack = commands.sendForBytes !== undefined;
-    const deadlines = batch.mayBeDropped ? this.deadlines : undefined;
 
     for (let tries = 1; ; tries += 1) {
-      const deadlineMs = deadlines?.findDeadlineMs(askedAt, timeoutMs);
+      const deadlineMs = this.deadlines?.findDeadlineMs(batch, askedAt);
       const args = batch.write(script.sha, askedAt + this.#redisAheadUs, mayPack, deadlineMs);
       const call: ScriptCall = { operation: "evalsha", askedAt, timeoutMs, tick, args };
       const reply = this.#readBatchReply(call, await this.#send(call));

@@ -71,6 +71,10 @@ export class ScriptBatch {
     return true;
   }
 
+  hasPolicy(matches: (policy: Policy) => boolean): boolean {
+    return this.#byPolicy.some(({ policy }) => matches(policy));
+  }
+
   #addListed(pending: Pending, parts: readonly Part[]): boolean {
     // If one key does not fit, the others stay in the call without commands. That does no harm.
     const keys = parts.map(({ policy, key }) => this.#findOrAddKey(policy, key));
