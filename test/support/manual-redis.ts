@@ -48,19 +48,16 @@ export function openManualRedis(
   clock: { now(): number },
   prefix: string,
   script?: string,
+  commands = adaptClient(server.client),
 ): RedisStore {
-  return new RedisStore(
-    adaptClient(server.client),
-    script ? onManualClock(script) : MANUAL_SCRIPT,
-    {
-      prefix,
-      nameOf: createKeyNames(prefix, undefined),
-      maxBatch: 128,
-      scheduler: { afterTick: (work) => setImmediate(work) },
-      timer: { after: () => () => {} },
-      clock,
-    },
-  );
+  return new RedisStore(commands, script ? onManualClock(script) : MANUAL_SCRIPT, {
+    prefix,
+    nameOf: createKeyNames(prefix, undefined),
+    maxBatch: 128,
+    scheduler: { afterTick: (work) => setImmediate(work) },
+    timer: { after: () => () => {} },
+    clock,
+  });
 }
 
 /** Returns Lua that records an expiry. The real one is later than any test ends, and only shows that there is one. */

@@ -151,6 +151,7 @@ export interface Frontends {
   /** URL of the HTTP server. */
   readonly url: string;
   readonly grpc: GrpcClient;
+  readonly grpcPort: number;
   /** Errors that no request caused. */
   readonly unexpected: unknown[];
 }
@@ -236,6 +237,7 @@ export async function startFrontends(
     limiter,
     metrics: options.metrics,
     grpc,
+    grpcPort: grpcServer.address!.port,
     unexpected,
     url,
     http: createHttpClient(port),

@@ -27,6 +27,7 @@ import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
 import { refutedDenialsContract } from "./refuted-denials-contract.ts";
 import { thresholdsContract } from "./thresholds-contract.ts";
+import { tombstonesContract } from "./tombstones-contract.ts";
 import { zeroLimitContract } from "./zero-limit-contract.ts";
 
 /** The resources of a suite. `createStore` opens one more store on the same counts. */
@@ -345,6 +346,7 @@ export function storeContract(
       contract(openLimiter, suite);
     }
     refutedDenialsContract(() => subject.createStore(), suite);
+    tombstonesContract(() => subject.createStore(), suite);
   });
 }
 

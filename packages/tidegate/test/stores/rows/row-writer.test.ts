@@ -5,6 +5,7 @@ import { createLimiter, fixedWindow, manualClock } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { SavedStore } from "tidegate/internal/service";
 import { test } from "vitest";
+import { createPolicy } from "../../../src/policy/policy.ts";
 
 const KEY = { policy: "api", key: "k" };
 const policies = { api: { limits: [fixedWindow({ limit: 10, window: "1d" })] } };
@@ -32,4 +33,15 @@ test("a snapshot keeps the block of a key", async (t) => {
     blocked: true,
     limits: [{ used: 3 }],
   });
+});
+
+test("a tombstone is not saved, because an older version would take it for a used id", () => {
+  const store = new SavedStore({});
+  const parts = [{ policy: createPolicy("api", policies.api), key: "k", cost: 1, used: 0 }];
+  const take = (id: string) => store.run({ kind: "take", parts, permit: id, isOnce: true });
+
+  store.run({ kind: "settle", parts, id: "a", mayOvertake: true });
+
+  assert.deepEqual([take("a").done, take("b").done], [false, true]);
+  assert.doesNotMatch([...store.changes(), ...store.snapshot()].join(), /cancelled/);
 });
