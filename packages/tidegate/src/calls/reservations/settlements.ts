@@ -102,9 +102,9 @@ function findHoldingParts({ requests }: PartList, held: MaybeReservation): Set<C
 }
 
 /**
- * A remote caller may settle a reservation that is still on its way. So a group that has found nothing is settled again,
- * and then leaves a tombstone (stores/tombstones.ts). If the first command asked for that, each settlement would leave
- * one in the memory of the fallback, which is searched before the store.
+ * A remote caller may settle a reservation that is still on its way. So a group that has found nothing is settled
+ * again, and then leaves a tombstone (stores/tombstones.ts). If the first command asked for that, each settlement would
+ * leave one in the memory of the fallback, which is searched before the store.
  */
 function sendSettlement(list: PartList, held: MaybeReservation): Awaitable<AnsweredGroup[]> {
   const answer = sendCommand("settle", list, held);

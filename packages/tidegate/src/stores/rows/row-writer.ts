@@ -184,7 +184,7 @@ export class RowWriter {
   }
 }
 
-/** Whether a record must outlast its process. A tombstone awaits a take that was sent to this process, so it need not. */
+/** A tombstone need not outlast a restart, because the take that it awaits was sent to the old process. */
 export function isWorthSaving({ asked }: RecordedAnswer): boolean {
   return !isTombstone(asked);
 }

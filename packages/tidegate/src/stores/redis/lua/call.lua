@@ -1,8 +1,8 @@
 -- The input of one call of the script: the time, the arguments and the stored values. See protocol/encode-call.ts.
 --
 --   KEYS      the keys of the policies | records and waiters | logs and permits
---   ARGV[1]   JSON: [accepts packed reply, end of calendars, deadline, policies and their checks]   see policies.lua
---   ARGV[2]   JSON: [number of keys to read, other commands]                                        see command-list.lua
+--   ARGV[1]   JSON: [accepts packed reply, end of calendars, deadline, policies and their checks]  see policies.lua
+--   ARGV[2]   JSON: [number of keys to read, other commands]                                       see command-list.lua
 --
 -- All keys are in one Cluster slot. The arguments refer to a key by its position in KEYS. A call that has only checks
 -- has no ARGV[2]. All instants are in microseconds since 1970.
