@@ -68,14 +68,14 @@ func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 			return received, nil
 		}
 		if errors.Is(err, errOverload) {
-			return reply{}, markAsLost(err, e)
+			return reply{}, x.markAsLost(err, e)
 		}
 
 		if isPing := x.callCount == 0; isPing {
 			// A ping charges nothing and delays no request, so each endpoint gets the whole timeout.
 			start = time.Now()
 		} else if !isSafeToResend(err) {
-			return reply{}, markAsLost(r.outageError(), e)
+			return reply{}, x.markAsLost(r.outageError(), e)
 		}
 	}
 	return reply{}, r.outageError()
@@ -124,8 +124,8 @@ func (x *exchange) tryEndpoint(e *endpoint, deadline time.Time) (reply, error) {
 func (r *remote) warnQueuedCalls() { r.failedAt.setNow() }
 
 // markAsLost adds the endpoint that may have received a call to the error of an outage or an overload.
-func markAsLost(err error, receiver *endpoint) error {
-	if !errors.Is(err, ErrUnavailable) {
+func (x *exchange) markAsLost(err error, receiver *endpoint) error {
+	if isPing := x.callCount == 0; isPing || !errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	return lostAnswerError{error: err, receiver: receiver}
