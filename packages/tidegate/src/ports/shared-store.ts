@@ -66,6 +66,11 @@ export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnectio
   readonly isCluster: boolean;
   /** Receives the state of each key that the store answers for, before the answer is delivered. */
   readonly counts: CountFeed;
+  /**
+   * From now on, it may reject a check or a take with ARRIVED_LATE, instead of running it after its timeout.
+   * @param isWanted selects the policies. The calls of others may be dropped too, if they are sent together.
+   */
+  dropLateCalls?(isWanted: (policy: Policy) => boolean): void;
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**

@@ -9,6 +9,7 @@
 // the timer and decides when to give up. The store's answer may still arrive after that, and is then "late".
 
 import {
+  ARRIVED_LATE,
   isUnavailable,
   KeyUnavailableError,
   OVERLOADED,
@@ -144,10 +145,11 @@ export class PendingCall<Request, Answer> {
     this.#resolveAnswer(answer);
   }
 
-  /** Handles an error of the store. POSTPONED and OVERLOADED mean that it is only busy, and has not run the call. */
+  /** Handles an error of the store. After POSTPONED, ARRIVED_LATE or OVERLOADED, it is up, but has not run the call. */
   receiveError(error: unknown): void {
     // Without a queue, nothing could send a postponed call again.
-    const isPostponed = error === POSTPONED && this.#sender !== undefined;
+    const isPostponed =
+      (error === POSTPONED || error === ARRIVED_LATE) && this.#sender !== undefined;
     const mayRun = error !== POSTPONED && error !== OVERLOADED && !wasNotRun(error);
 
     if (this.#state === "over") {
