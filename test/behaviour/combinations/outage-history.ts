@@ -32,14 +32,19 @@ interface Node {
   mode: Mode;
   /** Whether a call has been lost since this was last set to false. */
   hasLostCall: boolean;
+  /**
+   * The cost of its reservations on its own key that got no answer. They are cancelled after the outage. If a refund has
+   * taken their units by then, that removes later ones.
+   */
+  readonly unanswered: Cost;
 }
 
-/** The range in which the store's total must be, by key and unit. */
+/** The range in which the store's total must be, by key and unit. `slack` lowers its minimum, see `Node.unanswered`. */
 class Totals {
-  readonly ranges = new Map<string, { min: number; max: number }>();
+  readonly ranges = new Map<string, { min: number; max: number; slack: number }>();
 
   of(key: string, unit: string) {
-    const range = this.ranges.get(`${key} ${unit}`) ?? { min: 0, max: 0 };
+    const range = this.ranges.get(`${key} ${unit}`) ?? { min: 0, max: 0, slack: 0 };
     this.ranges.set(`${key} ${unit}`, range);
     return range;
   }
@@ -73,12 +78,12 @@ export async function findWrongTotal(
     const connection = { ownKey, mode: "up" as Mode, hasLostCall: false };
     const limiter = createLimiter({
       policies,
-      store: wrapStore(connect(store as SharedTestStore, connection)),
+      store: wrapStore(connect(store as SharedTestStore, connection, clock)),
       clock,
       internal: { timer, random },
       telemetry: { onWarning() {} },
     });
-    return Object.assign(connection, { limiter });
+    return Object.assign(connection, { limiter, unanswered: { ...NOTHING } });
   });
 
   const totals = new Totals();
@@ -99,8 +104,8 @@ export async function findWrongTotal(
     const { limits } = await finish(nodes[0]!.limiter.usage({ policy: "api", key }));
     for (const unit of UNITS) {
       const { used } = limits.find(({ name }) => name === unit)!;
-      const { min, max } = totals.of(key, unit);
-      if (used < min || used > max)
+      const { min, max, slack } = totals.of(key, unit);
+      if (used < min - slack || used > max)
         wrong ??= `seed ${seed}: ${key} has ${used} ${unit}, not ${min} to ${max}`;
     }
   }
@@ -123,8 +128,10 @@ function drawPolicy(random: SeededRandom) {
 }
 
 /** Returns the store as one node sees it. */
-function connect(store: RemoteStore, node: Pick<Node, "mode" | "hasLostCall">) {
+function connect(store: RemoteStore, node: Pick<Node, "mode" | "hasLostCall">, clock: ManualClock) {
   async function call<Result>(run: () => Result): Promise<Awaited<Result>> {
+    // Each call takes time, because a reservation from the very instant of a reset counts as an earlier one.
+    clock.setUs(clock.now() + 1);
     const failure = new TidegateError("STORE_UNAVAILABLE", "no answer");
     if (node.mode === "up") return await run();
     if (node.mode === "refuses") throw markNotRun(failure);
@@ -173,6 +180,9 @@ async function makeCall(random: SeededRandom, node: Node, totals: Totals, id: st
     case "reserve": {
       const reservation = await limiter.reserve(requests, { ttl: "10m" });
       const hasLostReservation = node.hasLostCall;
+      if (hasLostReservation && keys.includes(ownKey)) {
+        for (const unit of UNITS) node.unanswered[unit] += cost[unit];
+      }
       if (!reservation.allowed) return count(NOTHING);
 
       // A settlement that is `pending` has no place among the refunds and resets of its key.
@@ -190,6 +200,7 @@ async function makeCall(random: SeededRandom, node: Node, totals: Totals, id: st
     case "refund": {
       const refund = { requests: -cost.requests, tokens: -cost.tokens };
       await limiter.refund(own);
+      for (const unit of UNITS) totals.of(ownKey, unit).slack = node.unanswered[unit];
       return totals.add([ownKey], refund, refund);
     }
     case "reset": {

@@ -1,7 +1,7 @@
 // The store that the nodes of a simulation share. It stands for Redis: a memory store in virtual time, which can have
 // outages and fail over to a replica. Nodes reach it through store-connection.ts.
 
-import { nameOfPart, type Part, type RosterCounts } from "tidegate/internal";
+import { type InMemory, nameOfPart, type Part, type RosterCounts } from "tidegate/internal";
 import { NodeTurnover } from "./node-turnover.ts";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
@@ -93,7 +93,7 @@ export class SimulatedStore {
   }
 
   /** Returns a copy of a key's state on the primary. */
-  readState({ policy, key }: Part) {
+  readState({ policy, key }: Part): ReturnType<InMemory["keys"]["read"]> {
     return this.#primary.memory.keys.read(policy, key, this.time.nowUs);
   }
 

@@ -89,8 +89,8 @@ export class Backlog {
     return entries.flatMap(({ parts }) => parts.filter(isOfKey));
   }
 
-  /** Finds the charge for the request with an id, among the queues of some keys. */
-  findCharge(parts: readonly Part[], id: string): Charge | undefined {
+  /** Finds the newest charge for a request with this id, or without any, among the queues of some keys. */
+  findCharge(parts: readonly Part[], id: string | undefined): Charge | undefined {
     const hasId = (entry: Entry): entry is Charge =>
       entry.kind === "charge" && entry.take?.record.id === id;
     return parts.map((part) => this.queueOf(part)?.entries.findLast(hasId)).find(Boolean);

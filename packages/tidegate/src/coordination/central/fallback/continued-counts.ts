@@ -21,10 +21,7 @@ import { type State, stateOfLimit } from "../../../algorithms/state/state.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { shareOfPolicy } from "../../../policy/shares/node-share.ts";
 import type { Part } from "../../../ports/store.ts";
-import { advanceState } from "../../../stores/memory/key-steps.ts";
-import { clearEverything } from "../../../stores/memory/reset-key.ts";
-import { isShared } from "../../../stores/memory/tables/key-space.ts";
-import { stateAt } from "../../../stores/memory/tables/policy-tables.ts";
+import { changeState, readState, replaceUnits } from "../../../stores/memory/state-access.ts";
 import type { Circuits } from "../breaker/circuits.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
 
@@ -69,7 +66,7 @@ export class ContinuedCounts {
         : undefined;
 
     this.#change(last.policy, key, last.spans, (count, spans) =>
-      replace(count, divideCount(count, spans)),
+      replaceUnits(count.local, count.state, divideCount(count, spans)),
     );
     for (const { policy, spans } of owed) this.#change(policy, key, spans, addOwed);
     if (floor !== undefined) this.#change(last.policy, key, floor, raiseTo);
@@ -92,11 +89,8 @@ export class ContinuedCounts {
   }
 
   #read(policy: Policy, key: string): LocalCount[] {
-    const { memory } = this.#node;
     const local = this.#toLocal(policy);
-    const keyState = memory.keys.read(local, key, memory.now());
-    advanceState(local, keyState);
-    return listCounts(policy, local, keyState);
+    return listCounts(policy, local, readState(this.#node.memory, local, key));
   }
 
   /** Visits each limit of a key with its spans. Permits are left as they are. */
@@ -106,21 +100,12 @@ export class ContinuedCounts {
     spans: KeySpans,
     visit: (count: LocalCount, spans: readonly Span[]) => void,
   ): void {
-    const { memory } = this.#node;
-    const now = memory.now();
     const local = this.#toLocal(policy);
-    const location =
-      memory.keys.findAndConvert(local, key, now) ??
-      memory.commands.steps.add({ policy: local, key, cost: 0 }, now);
-    // In a full memory, the key may have to share a count with others.
-    if (isShared(location)) return;
-
-    const keyState = stateAt(location, now);
-    advanceState(local, keyState);
-    for (const [index, count] of listCounts(policy, local, keyState).entries()) {
-      if (!isPermits(count.local)) visit(count, spans[index]!);
-    }
-    location.table.recountBytes(location.slot);
+    changeState(this.#node.memory, { policy: local, key }, (keyState) => {
+      for (const [index, count] of listCounts(policy, local, keyState).entries()) {
+        if (!isPermits(count.local)) visit(count, spans[index]!);
+      }
+    });
   }
 
   #toLocal(policy: Policy): Policy {
@@ -138,18 +123,13 @@ function listCounts(whole: Policy, local: Policy, keyState: State): LocalCount[]
   }));
 }
 
-function replace({ local, state }: LocalCount, spans: readonly Span[]): void {
-  clearEverything(local, state);
-  chargeSpans(local, state, spans);
-}
-
 function addOwed(count: LocalCount, spans: readonly Span[]): void {
   const { local, state } = count;
   chargeSpans(local, state, stretch(spans, slownessOf(count), state.now));
 }
 
-function raiseTo(count: LocalCount, floor: readonly Span[]): void {
-  replace(count, maxOfSpans(spansOf(count.local, count.state), floor));
+function raiseTo({ local, state }: LocalCount, floor: readonly Span[]): void {
+  replaceUnits(local, state, maxOfSpans(spansOf(local, state), floor));
 }
 
 /** Scales the store's count down to a share, so that the node gets its part of the units that are left. */

@@ -113,7 +113,7 @@ export class Fallback {
     const outcome = this.#options.answers.tryChangeInOutage(command);
     if (outcome === undefined) return undefined;
 
-    if (command.kind === "reset") this.#addChange(command, command.part);
+    if (command.kind === "reset") this.#addChange(command, [command.part]);
     else this.#refund(command, mayHaveRun);
     return outcome;
   }
@@ -121,9 +121,16 @@ export class Fallback {
   /** Takes units out of the backlog again, because another key of their list was denied. */
   rollBack({ part, undoes }: GiveCommand): void {
     const { backlog } = this.#options.node;
-    const charge = undoes && backlog.findCharge([part], undoes.id);
-    if (charge && isUnsent(charge)) backlog.dissolve(charge);
+    const charge = backlog.findCharge([part], undoes?.id);
 
+    // The store may lack doubtful units, and a refund would then take away others.
+    if (charge?.doubtfulSince !== undefined) {
+      const owed = charge.parts.find((units) => nameOfPart(units) === nameOfPart(part))!;
+      backlog.update(charge, () => owed.subtract(owed.cost, this.#options.clock.now()));
+      return;
+    }
+
+    if (charge?.take !== undefined && isUnsent(charge)) backlog.dissolve(charge);
     this.#refund({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY }, false);
   }
 
@@ -147,9 +154,9 @@ export class Fallback {
 
   /** Adds the settlement of a reservation from memory to the backlog, behind its charge. */
   settleLater(command: HeldCommand): void {
-    const first = command.parts.find(isHandedBack);
+    const handedBack = command.parts.filter(isHandedBack);
     const parts = command.parts.map((part) => ({ ...copyOf(part), used: part.used }));
-    if (first !== undefined) this.#addChange({ ...command, parts }, first);
+    if (handedBack.length > 0) this.#addChange({ ...command, parts }, handedBack);
   }
 
   // The way back to the store
@@ -223,16 +230,16 @@ export class Fallback {
     const keepsId = mayHaveRun || mayBeRecorded({ record });
     if (!keepsId && node.backlog.trySubtract(sender, part)) return;
 
-    this.#addChange({ kind: "give", part: copyOf(part), takenAt }, part, {
+    this.#addChange({ kind: "give", part: copyOf(part), takenAt }, [part], {
       ends: this.#options.counts.findEndsOfRefund(part),
       record: keepsId ? record : undefined,
       resendUntil: mayHaveRun ? this.#lastResendOf(record!.ttlUs) : undefined,
     });
   }
 
-  #addChange(command: Change["command"], part: Part, fields?: Partial<Change>): void {
+  #addChange(command: Change["command"], parts: readonly Part[], fields?: Partial<Change>): void {
     const { sender } = this.#options;
-    this.#add({ kind: "change", sender, parts: [copyOf(part)], command, ...fields });
+    this.#add({ kind: "change", sender, parts: parts.map(copyOf), command, ...fields });
   }
 
   #add(entry: Entry, doubt?: Doubt): void {
