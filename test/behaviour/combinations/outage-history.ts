@@ -33,8 +33,8 @@ interface Node {
   /** Whether a call has been lost since this was last set to false. */
   hasLostCall: boolean;
   /**
-   * The cost of its reservations on its own key that got no answer. They are cancelled after the outage. If a refund has
-   * taken their units by then, that removes later ones.
+   * The cost of its reservations on its own key that got no answer. They are cancelled after the outage. If a refund
+   * has taken their units by then, that removes later ones.
    */
   readonly unanswered: Cost;
 }

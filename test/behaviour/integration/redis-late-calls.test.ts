@@ -121,6 +121,7 @@ describe("a call that reaches Redis late", { skip: withoutRedis }, () => {
 
   for (const [onStoreFailure, charged] of [
     ["deny", 0],
+    ["allow", 2],
     ["local", 2],
   ] as const) {
     test(`is charged only if its request was served: ${onStoreFailure}`, async () => {

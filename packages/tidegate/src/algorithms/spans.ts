@@ -15,7 +15,7 @@ import { chargeSpanTokenBucket } from "./token-bucket/arithmetic.ts";
 /** The spans of one key, by limit. Those of a limit are in the order of their ends. */
 export type KeySpans = readonly (readonly Span[])[];
 
-/** Returns the units in use, without permits. For a log without its entries, as in a store's answer, they are an estimate. */
+/** Returns the units in use, without permits. They are an estimate for a log whose entries the store has left out. */
 export function spansOf(limit: CompiledLimit, state: State): Span[] {
   switch (limit.algorithm) {
     case "concurrency":

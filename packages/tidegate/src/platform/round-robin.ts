@@ -1,6 +1,6 @@
 /**
- * Visits the values of a Map or a Set in turn, and starts over at its end. The collection may change meanwhile. It keeps
- * its iterator, because a new one would have to skip all entries that were deleted at the front.
+ * Visits the values of a Map or a Set in turn, and starts over at its end. The collection may change meanwhile. It
+ * keeps its iterator, because a new one would have to skip all entries that were deleted at the front.
  */
 export class RoundRobin<Value> {
   readonly #collection: { values(): Iterator<Value, undefined> };

@@ -41,6 +41,7 @@ export class GuardedChecks {
       return error === OVERLOADED ? this.#decideInOverload(check) : this.#decideInOutage(check);
     },
     late: (check, decision, sentAt) => this.#recordLateAnswer(check, decision, sentAt),
+    isUncounted: ({ operation }, { source }) => operation === "check" && source === "fail-open",
     neverRan: ({ doubt }) => this.#context.fallback.resolve(doubt, "not run"),
   };
 
@@ -55,12 +56,17 @@ export class GuardedChecks {
     const decision = this.#decideFromMemory(check);
     if (decision !== undefined) return decision;
 
-    const { fallback } = this.#context;
-    const flushed = fallback.hasBacklog ? fallback.sendAhead([part]) : undefined;
+    const flushed = this.#context.fallback.hasBacklog ? this.#sendBacklog(check) : undefined;
     if (flushed === undefined) return this.#send(check);
     return flushed.then((isFlushed) =>
       isFlushed ? this.#send(check) : this.#decideInOutage(check),
     );
+  }
+
+  /** A store that rejects writes still answers a peek, so a peek waits until the store has all units of its key. */
+  #sendBacklog({ operation, part }: RoutedCheck): Promise<boolean> | undefined {
+    const { fallback } = this.#context;
+    return operation === "peek" ? fallback.flush([part]) : fallback.sendAhead([part]);
   }
 
   #send(check: RoutedCheck): Promise<Decision> {

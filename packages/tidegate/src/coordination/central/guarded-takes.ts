@@ -12,6 +12,7 @@ import type { Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import type { Circuit } from "./breaker/circuit.ts";
 import type { DenialAge } from "./denial-cache.ts";
 import type { Doubt } from "./fallback/fallback.ts";
+import { countsInMemory } from "./fallback/fallback-counts.ts";
 import { type TakeContext, TrackedTake } from "./fallback/late-takes.ts";
 import { SettlementRetries } from "./fallback/settlement-retries.ts";
 import { shedOutcome, uncountedOutcome } from "./fallback/uncounted-outcomes.ts";
@@ -39,6 +40,8 @@ export class GuardedTakes {
       const isCounted = outcome.decision.allowed || tracked.take.chargeDenied;
       this.#context.fallback.resolve(tracked.doubt, isCounted ? "counted" : "denied");
     },
+    isUncounted: ({ take }, { decision }) =>
+      decision.allowed && !take.parts.some(({ policy }) => countsInMemory(policy)),
     neverRan: (tracked) => {
       tracked.receiveLateRefusal();
       this.#context.fallback.resolve(tracked.doubt, "not run");

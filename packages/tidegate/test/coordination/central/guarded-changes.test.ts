@@ -146,7 +146,8 @@ test("share: an operator's failed reset keeps the counts in memory, and a succes
   await asked;
   store.lose();
   await goDown();
-  assert.equal(await peekRemaining(), 0, "the store did not answer");
+  // The store has got the 5 units meanwhile, and this node's share of the other 5 is 2.
+  assert.equal(await peekRemaining(), 2, "the store did not answer");
 
   await comeBack();
   await limiter.reset(request);

@@ -175,7 +175,7 @@ test("requests that the failure policy allows are not counted in the store after
   assert.equal(remaining, 9);
 });
 
-test("in an outage, memory still counts allowed requests of the previous one, within the window", async () => {
+test("each outage shares out only what the previous ones have left, within the window", async () => {
   const { limiter, clock, goDown, comeBack } = await startGuardedLimiter();
   const takeAll = async () => {
     let allowed = 0;
@@ -186,9 +186,12 @@ test("in an outage, memory still counts allowed requests of the previous one, wi
   await goDown();
   assert.equal(await takeAll(), 5);
 
-  await comeBack();
-  await goDown();
-  assert.equal(await takeAll(), 0);
+  // Two nodes divide what is left of 10.
+  for (const share of [2, 1, 1, 1, 0]) {
+    await comeBack();
+    await goDown();
+    assert.equal(await takeAll(), share);
+  }
 
   clock.advanceMs(3_600_000);
   assert.equal(await takeAll(), 5);

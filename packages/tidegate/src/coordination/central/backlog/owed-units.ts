@@ -1,7 +1,7 @@
 // The units that a node has served to one key during an outage, and owes to the shared store.
 //
 // Each limit keeps them as spans, which expire as they would in the store. For example, a policy allows 10 a second and
-// 1,000 a month, and 400 requests are served in five minutes. The month is then owed 400 units, and the second 10 at most.
+// 1,000 a month, and 400 requests are served in five minutes. The month is owed 400 units, the second 10 at most.
 
 import { type CompiledLimit, isBucket, isPermits } from "../../../algorithms/dispatch.ts";
 import type { Span } from "../../../algorithms/span.ts";

@@ -5,7 +5,7 @@
 //      continued-counts.ts       failure-answers.ts      ../backlog/
 //
 // A request that was sent to the store before its timeout may have been counted there. Unless it is idempotent, its
-// units are *doubtful*: they count on this node, but are handed back only if a late result shows that the store lacks them.
+// units are *doubtful*: they count on this node, but are handed back only if the store turns out to lack them.
 
 import type { Decision } from "../../../decisions/decision.ts";
 import { ownCopy } from "../../../policy/counted-key.ts";

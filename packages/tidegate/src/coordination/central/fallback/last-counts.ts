@@ -83,7 +83,7 @@ export class LastCounts implements CountListener {
     }
   }
 
-  /** Removes a key's count, and returns it on this node's clock. Undefined if no answer has come since the last call. */
+  /** Removes a key's count, and returns it on this node's clock. Undefined if the store has not answered since. */
   take({ policy, key }: Part): LastAnswer | undefined {
     const table = this.#tables.get(policy.name);
     const count = table?.counts.get(key);

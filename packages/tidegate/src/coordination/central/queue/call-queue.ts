@@ -160,6 +160,11 @@ export class CallQueue implements Load, CallSender {
     this.#planRefill();
   }
 
+  /** It bypasses the window, which has bounded these calls when they were first sent. */
+  resend(call: AnyCall): void {
+    call.wait(kindOf(call).send(call.request));
+  }
+
   #recordAnswer(call: AnyCall): void {
     this.#window.recordAnswer();
     this.#answeredUpTo = call.sentAt;

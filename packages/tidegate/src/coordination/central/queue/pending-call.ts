@@ -34,6 +34,8 @@ export interface CallKind<Request, Answer> {
   late?(request: Request, answer: Answer, sentAt: number): void;
   /** Called if an error arrives after the fallback's answer, and shows that the store has not run the call. */
   neverRan?(request: Request): void;
+  /** Whether the fallback has allowed the request without counting it. If the store drops the call, it is sent again. */
+  isUncounted?(request: Request, answer: Answer): boolean;
 }
 
 /** How a call has ended. "dropped" is any end that shows nothing about the store's health, as from a cache. */
@@ -48,6 +50,8 @@ export interface CallSender {
   ended(call: AnyCall, end: CallEnd, stateBefore: CallState): void;
   /** Called if the store hands a call back without having run it, as on a locked row. */
   postponed(call: AnyCall): void;
+  /** Sends a call that is over again. Its answer will be late. */
+  resend(call: AnyCall): void;
 }
 
 export class PendingCall<Request, Answer> {
@@ -69,6 +73,8 @@ export class PendingCall<Request, Answer> {
   readonly #indexInCohort: number;
   #state: CallState = "waiting";
   #sentAt: number;
+  /** Whether only the store can count the request, and the call has not been sent again yet. */
+  #needsResend = false;
   #resolveAnswer!: (answer: unknown) => void;
   #rejectAnswer!: (error: unknown) => void;
 
@@ -152,7 +158,10 @@ export class PendingCall<Request, Answer> {
       (error === POSTPONED || error === ARRIVED_LATE) && this.#sender !== undefined;
     const mayRun = error !== POSTPONED && error !== OVERLOADED && !wasNotRun(error);
 
-    if (this.#state === "over") {
+    if (error === ARRIVED_LATE && this.#needsResend) {
+      this.#needsResend = false;
+      this.#sender?.resend(this);
+    } else if (this.#state === "over") {
       const isOutage = isUnavailable(error) && !isPostponed && error !== OVERLOADED;
       if (isOutage) this.cohort.recordLateError(error);
       if (!mayRun) this.kind.neverRan?.(this.request);
@@ -180,7 +189,9 @@ export class PendingCall<Request, Answer> {
     this.#endWithError(error);
 
     try {
-      this.#resolveAnswer(this.kind.fallback(this.request, error, mayRun));
+      const answer = this.kind.fallback(this.request, error, mayRun);
+      this.#needsResend = this.kind.isUncounted?.(this.request, answer) ?? false;
+      this.#resolveAnswer(answer);
     } catch (failure) {
       this.#rejectAnswer(failure);
     }

@@ -100,7 +100,7 @@ const tokens = fixedWindow({ name: "tokens", unit: "tokens", limit: 100, window:
 for (const policyLimits of [[logins], [logins, tokens]]) {
   const unitCount = policyLimits.length;
 
-  test(`the block of one outage does not return in the next, once the store has allowed the key: ${unitCount} units`, async () => {
+  test(`an outage's block is gone in the next, if the store has allowed the key: ${unitCount} units`, async () => {
     const { limiter, clock, goDown, comeBack, countAllowed } = createNode({
       limits: policyLimits,
       blockFor: "1h",
