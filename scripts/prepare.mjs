@@ -21,6 +21,14 @@ if (process.env.npm_config_global === "true") {
 const startFolder = process.env.INIT_CWD ?? root;
 const wasStartedInClone = join(startFolder, sep).startsWith(root);
 
+// The result would have the name of the library's packed file, but none of its code.
+if (wasStartedInClone && process.env.npm_command === "pack") {
+  console.error(
+    "The root of the repository is no package. Name one, as in: npm pack ./packages/tidegate",
+  );
+  process.exit(1);
+}
+
 if (!wasStartedInClone) {
   const build = [join(root, "scripts", "build.mjs"), "tidegate", "server"];
   const { status } = spawnSync(process.execPath, build, { stdio: "inherit" });

@@ -26,6 +26,7 @@ export const BY_CHANGE = {
   "docs/": ["project/site"],
   "examples/": ["clients/languages", "models/gateway", "project/chat", "runtimes/durable-objects"],
   "package-lock.json": ["project/first-start", "deploy/image", "runtimes/runtimes"],
+  "package.json": ["project/first-start"],
   "packages/client/": ["clients/fields", "hosts/javascript", "runtimes/runtimes"],
   "packages/control/": ["dashboard/"],
   "packages/dashboard-agent/": ["dashboard/"],

@@ -6,7 +6,7 @@ import type { LivePolicies } from "./changes/policies/live-policies.ts";
 import type { Problems } from "./changes/problems.ts";
 import type { ServiceTelemetry } from "./traffic/service-telemetry.ts";
 
-/** Raise it if an earlier version would misread a report. */
+/** Raise it if an earlier release would misread a report, and keep a reader for the earlier formats. */
 export const REPORT_FORMAT = 1;
 
 /** The part of a Follower that a report shows. An application with several limiters combines theirs into one. */

@@ -84,6 +84,11 @@ describe("an install from the git URL", { tags: "release" }, () => {
     assert.equal(await application.run("find global -type l"), "");
   });
 
+  test("is the only way to pack the root, whose packed file would pass for the library's", async () => {
+    await assert.rejects(origin.run("npm pack"), /npm pack \.\/packages\/tidegate/);
+    assert.equal(await origin.run("find . -name '*.tgz'"), "");
+  });
+
   // This comes after the test of the installed packages, because it adds frameworks for the entry points.
   test("has each entry point with its types, for import and for require", async () => {
     await application.run(`mkdir -p node_modules/@types

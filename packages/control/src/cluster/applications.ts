@@ -10,7 +10,7 @@ import type { SharedHistorySettings } from "./shared-history-settings.ts";
 
 /** One version of an application. */
 export interface Publication {
-  /** Raise it if an earlier version would misread a publication. */
+  /** Raise it if an earlier release would misread a publication, and keep a reader for the earlier formats. */
   readonly format: 1;
   readonly application: string;
   /** Each policy has its `coordination` set explicitly. */

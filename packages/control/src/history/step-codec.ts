@@ -15,7 +15,10 @@ import { trimStep } from "./step-trimming.ts";
 /** Just under a size class of Redis's allocator, 20 KiB. */
 export const MAX_STEP_BYTES = 20_000;
 const MAX_JSON_BYTES = 2 ** 24;
-/** Raise it if an earlier release would misread a step, or drop a field when it adds to one. */
+/**
+ * Raise it if an earlier release would misread a step, or drop a field when it adds to one. A new version needs a
+ * reader for the earlier ones; see docs/design/formats.md.
+ */
 const FORMAT = 1;
 /** On a scale up to 11, whose top is far slower. */
 const BROTLI_QUALITY = 5;

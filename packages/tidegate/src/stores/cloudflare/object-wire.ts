@@ -13,7 +13,7 @@ import { readLimits, writeLimits } from "../rows/limit-format.ts";
 
 /**
  * Raise it with each change of the tags, or of the objects that calls and results consist of. During a deployment, a
- * Worker may call an object of another version.
+ * Worker may call an object of another version, so a new one needs a reader for the earlier ones.
  */
 const WIRE_VERSION = 4;
 
