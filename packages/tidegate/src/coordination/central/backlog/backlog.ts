@@ -23,7 +23,7 @@ import {
 import type { OwedUnits } from "./owed-units.ts";
 
 /** The size of an empty queue in memory, as measured: without the text of its name. */
-const QUEUE_BYTES = 260;
+const QUEUE_BYTES = 340;
 /** A new entry looks at this many queues of a rank, to find room in a full backlog. */
 const EVICTION_SAMPLE = 8;
 
