@@ -68,12 +68,13 @@ export function hostContract(start: StartNode): void {
     assert.equal(sharingWarnings(), 1);
   });
 
-  for (const { onStoreFailure, expected } of [
-    { onStoreFailure: "error", expected: "500 500 500" },
-    { onStoreFailure: "allow", expected: "200 200 200" },
-    { onStoreFailure: "local", expected: "200 200 429" },
+  // Ann has 2 requests, and uses one before the outage. Only "local" counts the other.
+  for (const { onStoreFailure, expected, afterwards } of [
+    { onStoreFailure: "error", expected: "500 500 500", afterwards: "200 429" },
+    { onStoreFailure: "allow", expected: "200 200 200", afterwards: "200 429" },
+    { onStoreFailure: "local", expected: "200 429 429", afterwards: "429 429" },
   ] as const) {
-    test(`"${onStoreFailure}" answers during an outage, and Redis is not charged for it`, async (t) => {
+    test(`"${onStoreFailure}" answers during an outage, and Redis has what was counted`, async (t) => {
       const { proxy, createStore } = await startScene(t);
       const url = await start(t, { store: createStore(), prefix: "a", onStoreFailure }, 2);
       assert.equal(await statuses(url, 1), "200");
@@ -90,8 +91,7 @@ export function hostContract(start: StartNode): void {
         await statuses(other, 2, user);
         assert.equal(await statuses(url, 1, user), "429");
       });
-      // Of Ann's 2 requests, only the one before the outage is gone.
-      assert.equal(await statuses(url, 2), "200 429");
+      assert.equal(await statuses(url, 2), afterwards);
     });
   }
 }

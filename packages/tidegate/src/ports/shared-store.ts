@@ -64,6 +64,8 @@ export interface FreezeWatch {
 export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnection {
   /** Whether it has several servers. Each gets its own circuit breaker. */
   readonly isCluster: boolean;
+  /** The application's object that leads to the database, if the store's options do not say which database it is. */
+  readonly adapter?: object;
   /** Receives the state of each key that the store answers for, before the answer is delivered. */
   readonly counts: CountFeed;
   /**

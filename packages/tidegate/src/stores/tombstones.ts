@@ -29,7 +29,7 @@ export function isTombstone(identity: string): identity is Tombstone {
   return identity === "cancelled" || identity === "released";
 }
 
-/** Returns the id under which a take must look for a tombstone. Units that were served in an outage heed none. */
-export function tombstoneIdOf({ isOnce, served, record, permit }: TakeCommand): string | undefined {
-  return isOnce && served === undefined ? (record?.id ?? permit) : undefined;
+/** Returns the id under which a take must look for a tombstone; undefined if it heeds none. */
+export function tombstoneIdOf({ isOnce, record, permit }: TakeCommand): string | undefined {
+  return isOnce ? (record?.id ?? permit) : undefined;
 }

@@ -20,7 +20,7 @@ import { wasCharged } from "./build-reservation.ts";
 import { setUsedInParts, validateUsed } from "./true-costs.ts";
 
 /** The caller passes a whole reservation, or only its id with its requests. */
-type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts">>;
+type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts" | "source">>;
 
 export function settle(context: CallContext, held: Held, used: Used): Awaitable<Settlement> {
   const list = rebuildParts(context, held);
@@ -102,13 +102,14 @@ function findHoldingParts({ requests }: PartList, held: MaybeReservation): Set<C
 }
 
 /**
- * A remote caller may settle a reservation that is still on its way. So a group that has found nothing is settled
- * again, and then leaves a tombstone (stores/tombstones.ts). If the first command asked for that, each settlement would
- * leave one in the memory of the fallback, which is searched before the store.
+ * A reservation may still be on its way: that of a remote caller, or one in the backlog of another node. So a group
+ * that has found nothing is settled again, and then leaves a tombstone (stores/tombstones.ts). If the first command
+ * asked for that, each settlement would leave one in the memory of the fallback, which is searched before the store.
  */
 function sendSettlement(list: PartList, held: MaybeReservation): Awaitable<AnsweredGroup[]> {
   const answer = sendCommand("settle", list, held);
-  if (!list.context.hasRemoteCallers || holdsNothing(held)) return answer;
+  const mayOvertake = list.context.hasRemoteCallers || held.source === "fallback";
+  if (!mayOvertake || holdsNothing(held)) return answer;
 
   const next = (groups: AnsweredGroup[]) => settleMissedGroups(groups, held.id);
   return "then" in answer ? Promise.resolve(answer).then(next) : next(answer);

@@ -42,7 +42,7 @@ export class GuardedChecks {
     },
     late: (check, decision, sentAt) => this.#recordLateAnswer(check, decision, sentAt),
     isUncounted: ({ operation }, { source }) => operation === "check" && source === "fail-open",
-    neverRan: ({ doubt }) => this.#context.fallback.resolve(doubt, "not run"),
+    neverRan: ({ doubt }) => this.#context.fallback.resolve(doubt, { isCounted: false }),
   };
 
   constructor(context: GuardContext) {
@@ -131,7 +131,7 @@ export class GuardedChecks {
     sentAt: number,
   ): void {
     const { answers, denials, fallback } = this.#context;
-    fallback.resolve(doubt, decision.allowed ? "counted" : "denied");
+    fallback.resolve(doubt, { isCounted: decision.allowed });
     answers.observe(part.policy, part.key, decision, sentAt);
     denials.dropIfRefuted(part, decision, sentAt);
 

@@ -38,13 +38,13 @@ export class GuardedTakes {
       tracked.receiveLateAnswer(outcome);
 
       const isCounted = outcome.decision.allowed || tracked.take.chargeDenied;
-      this.#context.fallback.resolve(tracked.doubt, isCounted ? "counted" : "denied");
+      this.#context.fallback.resolve(tracked.doubt, { isCounted });
     },
     isUncounted: ({ take }, { decision }) =>
       decision.allowed && !take.parts.some(({ policy }) => countsInMemory(policy)),
     neverRan: (tracked) => {
       tracked.receiveLateRefusal();
-      this.#context.fallback.resolve(tracked.doubt, "not run");
+      this.#context.fallback.resolve(tracked.doubt, { isCounted: false });
     },
   };
 

@@ -12,8 +12,8 @@ import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
 
 /**
- * Raise it with each change of the tags, or of the objects that calls and results consist of. During a deployment, a
- * Worker may call an object of another version, so a new one needs a reader for the earlier ones.
+ * Raise it if the tags change, or the objects of calls and results do, other than by an optional field. During a
+ * deployment, a Worker may call an object of another version, so a new one needs a reader for the earlier ones.
  */
 const WIRE_VERSION = 4;
 

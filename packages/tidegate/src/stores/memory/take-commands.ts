@@ -59,11 +59,11 @@ export class TakeCommands {
 
   /**
    * Returns the outcome for a take that has run before, and undefined for a new one. A retry has a recorded answer, or
-   * already holds its permit. If the caller has just made up an id, it marks it as fresh, and we skip that search.
+   * already holds its permit. Even a generated id may have a record, if the backlog has overtaken its take.
    */
   #answerRetry(command: TakeCommand, identity: string, now: number): Outcome | undefined {
     const { parts, record: requestId, permit: permitId } = command;
-    if (requestId !== undefined && !requestId.fresh) {
+    if (requestId !== undefined) {
       const earlier = this.#retries.findAnswer(parts[0]!, requestId.id, identity, now);
       if (earlier !== undefined) {
         return { ...this.#retries.repeat(earlier, parts, permitId, now), isReplay: true };

@@ -4,10 +4,13 @@ import { MINUTE_US } from "../../../platform/time-units.ts";
 import { nameOfSmallest, partsOf } from "../../../ports/parts.ts";
 import type { Command, Outcome, Part } from "../../../ports/store.ts";
 import { reportCrossed } from "../../../ports/telemetry.ts";
+import { BACKGROUND } from "../../../ports/timer.ts";
 import { throwUnavailable } from "../fallback/failure-answers.ts";
 import type { GuardContext } from "../guard-context.ts";
 import { HEAVY, type QueuedKind } from "../queue/call-queue.ts";
 import type { Sender } from "./entries.ts";
+
+const WARNING_CHECK_MS = 1_000;
 
 type SenderContext = Omit<GuardContext, "fallback">;
 
@@ -17,6 +20,7 @@ export class BacklogSender implements Sender {
   /** The losses since the last warning. */
   #lost = { units: 0, changes: 0 };
   #warnedAt = Number.NEGATIVE_INFINITY;
+  #cancelWarning: (() => void) | undefined;
 
   /** Tells the server's queue how to send a command, and what to do with its answer. */
   readonly #queuedKind: QueuedKind<Command, Outcome> = {
@@ -48,12 +52,15 @@ export class BacklogSender implements Sender {
 
   countLoss({ units, changes }: Parameters<Sender["countLoss"]>[0]): void {
     this.#lost = { units: this.#lost.units + units, changes: this.#lost.changes + changes };
+    if (units + changes > 0 && !this.isServerless) this.#planWarning();
   }
 
   /** Warns once for all losses so far. */
   warnOfLosses(): void {
     const { units, changes } = this.#lost;
     if (units === 0 && changes === 0) return;
+    this.#cancelWarning?.();
+    this.#cancelWarning = undefined;
     this.#lost = { units: 0, changes: 0 };
     this.#warnedAt = this.#context.clock.steady();
 
@@ -69,6 +76,17 @@ export class BacklogSender implements Sender {
   /** Call it when the store answers. An outage then has one warning, and a store that keeps failing one a minute. */
   warnOfLossesIfDue(): void {
     if (this.#context.clock.steady() - this.#warnedAt >= MINUTE_US) this.warnOfLosses();
+  }
+
+  /** No other entry may be left whose answer would cause the warning. */
+  #planWarning(): void {
+    const { timer, circuits, isAttached } = this.#context;
+    const tryWarning = () => {
+      this.#cancelWarning = undefined;
+      this.#planWarning();
+      if (!circuits.isUnreachable || !isAttached()) this.warnOfLossesIfDue();
+    };
+    this.#cancelWarning ??= timer.after(WARNING_CHECK_MS, tryWarning, BACKGROUND);
   }
 
   #recordAnswer(command: Command, { decisions }: Outcome): void {

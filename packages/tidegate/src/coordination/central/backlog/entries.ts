@@ -48,11 +48,11 @@ export interface Charge extends EntryBase {
   /** If a request had an id: its take. The store then keeps a record for its retries and its settlement. */
   readonly take?: TakeWithId | undefined;
   /**
-   * Set if the request was sent to the store, which has not answered. It may have been counted there, so the charge
-   * waits for a late result instead of being sent. This is the time of its timeout, on the steady clock.
+   * Set if a request without an id was sent to the store, which has not answered. It may have been counted there, so
+   * the charge waits for a late result instead of being sent. This is the time of its timeout, on the steady clock.
    */
   doubtfulSince?: number | undefined;
-  /** Whether its reservation was settled before it was sent, so that `parts` have the true cost. */
+  /** Whether its reservation has ended on this node. If that was before it was sent, `parts` have the true cost. */
   isSettled?: boolean;
 }
 
@@ -131,8 +131,7 @@ function toTake({ parts: owed, take, record }: Charge, now: number): TakeCommand
     kind: "take",
     ...take,
     parts,
-    // The store must look for the record even under a generated id, since this may be a second attempt.
-    record: { ...record!, fresh: false },
+    record: record!,
     receiptUs: take?.record.holds ? take.record.ttlUs : 0,
     served: { spans, now },
   };

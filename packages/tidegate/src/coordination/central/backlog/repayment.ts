@@ -77,6 +77,12 @@ export class Repayment {
     if (sender.isServerless) this.#sendRound(SERVERLESS_ROUND_SIZE);
   }
 
+  /** Counts the entries of some keys that are waiting to be sent. */
+  countUnsent(parts: readonly Part[]): number {
+    const entries = this.#queuesOf(parts).flatMap((queue) => queue.entries);
+    return entries.filter((entry) => !isDoubtful(entry) && !this.#flights.has(entry)).length;
+  }
+
   /**
    * Sends all entries of some keys, and waits for them until the timeout of their policies. Resolves with whether the
    * store has them all. Returns undefined if there are none.
@@ -224,6 +230,7 @@ export class Repayment {
 
     const onAnswer = (outcome: Outcome) => {
       // Only a record can deny a charge. If the caller has chosen its id, it is that of an attempt that was denied.
+      // Otherwise, it is usually the tombstone of a settlement that has cancelled the reservation.
       const wasDeniedBefore =
         entry.kind === "charge" && !entry.take?.isOnce && !outcome.decision.allowed;
       this.#finish(entry, { isDelivered: !wasDeniedBefore });

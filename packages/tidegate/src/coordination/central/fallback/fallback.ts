@@ -4,7 +4,7 @@
 //   the store's last answer ──► the count in memory ──► the backlog ──► the store, once it is back
 //      continued-counts.ts       failure-answers.ts      ../backlog/
 //
-// A request that was sent to the store before its timeout may have been counted there. Unless it is idempotent, its
+// A request that was sent to the store before its timeout may have been counted there. Unless it has an id, its
 // units are *doubtful*: they count on this node, but are handed back only if the store turns out to lack them.
 
 import type { Decision } from "../../../decisions/decision.ts";
@@ -21,12 +21,23 @@ import type {
   TakeCommand,
 } from "../../../ports/store.ts";
 import { MAX_QUEUE_MS } from "../../../ports/timer.ts";
-import type { Change, Charge, Entry, Sender, TakeWithId } from "../backlog/entries.ts";
+import {
+  type Change,
+  type Charge,
+  type Entry,
+  isDoubtful,
+  type Sender,
+  type TakeWithId,
+} from "../backlog/entries.ts";
 import { OwedUnits } from "../backlog/owed-units.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
 import type { ContinuedCounts } from "./continued-counts.ts";
 import type { FailureAnswers } from "./failure-answers.ts";
 import { countsInMemory } from "./fallback-counts.ts";
+import { buildSettlement } from "./settlement-retries.ts";
+
+/** A request waits for this many entries of its keys at most. Each may take a round trip. */
+const MAX_AWAITED_ENTRIES = 4;
 
 export interface FallbackOptions {
   readonly answers: FailureAnswers;
@@ -87,17 +98,14 @@ export class Fallback {
     this.#add({ kind: "charge", sender, parts: [this.#toOwed(part)], doubtfulSince }, doubt);
   }
 
-  /** Receives the late result of a call: whether the store has counted it, has denied it, or has never run it. */
-  resolve(doubt: Doubt | undefined, result: "counted" | "denied" | "not run"): void {
+  /** Receives the late result of a call. The store has not counted one that it has denied, or has never run. */
+  resolve(doubt: Doubt | undefined, { isCounted }: { isCounted: boolean }): void {
     const { backlog } = this.#options.node;
     for (const charge of doubt?.filter((entry) => backlog.has(entry)) ?? []) {
-      if (result === "counted") {
+      if (isCounted) {
         backlog.remove(charge);
-      } else if (charge.doubtfulSince !== undefined) {
-        // An open reservation keeps its id for its settlement, unless the store has recorded a denial under it.
-        const keepsId = charge.take !== undefined && result === "not run" && !charge.isSettled;
-        if (keepsId) charge.doubtfulSince = undefined;
-        else backlog.dissolve(charge);
+      } else if (isDoubtful(charge)) {
+        backlog.dissolve(charge);
       }
     }
   }
@@ -123,33 +131,38 @@ export class Fallback {
     const { backlog } = this.#options.node;
     const charge = backlog.findCharge([part], undoes?.id);
 
-    // The store may lack doubtful units, and a refund would then take away others.
-    if (charge?.doubtfulSince !== undefined) {
-      const owed = charge.parts.find((units) => nameOfPart(units) === nameOfPart(part))!;
-      backlog.update(charge, () => owed.subtract(owed.cost, this.#options.clock.now()));
-      return;
+    if (charge !== undefined && isDoubtful(charge)) {
+      // The store may lack these units, and a refund would then take away others.
+      backlog.remove(charge);
+    } else if (charge?.take?.record.holds && charge.take.isOnce && !isUnsent(charge)) {
+      // The store may hold the reservation and its permits. One settlement ends them for all its parts.
+      if (!charge.isSettled) this.settleLater(buildSettlement(charge.take, { used: 0 }));
+      charge.isSettled = true;
+    } else {
+      if (charge?.take !== undefined && isUnsent(charge)) backlog.dissolve(charge);
+      this.#refund({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY }, false);
     }
-
-    if (charge?.take !== undefined && isUnsent(charge)) backlog.dissolve(charge);
-    this.#refund({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY }, false);
   }
 
   /**
-   * Corrects the backlog after a settlement in memory. Returns false if the store needs the settlement too, because it
-   * may have the reservation.
+   * Corrects the backlog after a settlement in memory. Returns the settlement that the store needs; undefined if it
+   * will never have the reservation.
    */
-  trySettle(command: HeldCommand): boolean {
+  settle(command: HeldCommand): HeldCommand | undefined {
     const { backlog } = this.#options.node;
     const charge = backlog.findCharge(command.parts, command.id);
-    // If the caller has chosen the id, it may have used it on another node too.
-    if (charge?.take?.record.fresh !== true || charge.resendUntil !== undefined) return false;
+    if (charge?.take === undefined || !isUnsent(charge)) return command;
 
+    // The true cost then counts in the period of the work, and not when the store gets it.
     if (!charge.isSettled) backlog.update(charge, () => this.#correctEstimates(charge, command));
     charge.isSettled = true;
-    if (!isUnsent(charge)) return false;
 
+    // An id that the caller has chosen needs its record, because the caller may use it on another node too.
+    if (mayBeRecorded(charge.take)) {
+      return { ...command, parts: command.parts.map((part) => ({ ...part, used: undefined })) };
+    }
     backlog.dissolve(charge);
-    return true;
+    return undefined;
   }
 
   /** Adds the settlement of a reservation from memory to the backlog, behind its charge. */
@@ -162,15 +175,20 @@ export class Fallback {
   // The way back to the store
 
   /**
-   * Call it before a request goes to the store, so that the backlog of its keys arrives first. The request need not
-   * wait for charges. But it must not overtake a refund or a reset, and then gets the result of flush() to wait for.
+   * Call it before a request goes to the store, so that the backlog of its keys arrives first. Returns undefined if the
+   * request may follow at once. Otherwise the promise says whether it may follow then, or the fallback must decide it.
    */
   sendAhead(parts: readonly Part[]): Promise<boolean> | undefined {
     const { node, sender } = this.#options;
-    if (parts.some((part) => node.backlog.hasRefundOrReset(part))) return this.flush(parts);
-
     node.repayment.sendAhead(sender, parts);
-    return undefined;
+
+    const unsent = node.repayment.countUnsent(parts);
+    if (unsent === 0 && !parts.some((part) => node.backlog.hasRefundOrReset(part)))
+      return undefined;
+
+    // The count in memory has all that the store still lacks, so a long backlog need not delay the request.
+    const canDecide = parts.every(({ policy }) => countsInMemory(policy));
+    return canDecide && unsent > MAX_AWAITED_ENTRIES ? Promise.resolve(false) : this.flush(parts);
   }
 
   get hasBacklog(): boolean {
@@ -201,15 +219,13 @@ export class Fallback {
     const parts = served.filter(isHandedBack).map((part) => this.#toOwed(part));
     if (parts.length === 0) return;
 
-    const { sender, clock } = this.#options;
+    const { sender } = this.#options;
     const record = { ...take.record, id: ownCopy(take.record.id) };
     const whole = take.whole && { whole: take.whole.map(copyOf) };
     const saved = { parts: take.parts.map(copyOf), ...whole, record, isOnce: take.isOnce };
     const charge: Charge = { kind: "charge", sender, parts, take: saved, record };
 
-    // A generated id is no protection, because TrackedTake cancels an unanswered reservation under it.
-    if (doubt && mayBeRecorded(take)) charge.resendUntil = this.#lastResendOf(record.ttlUs);
-    else if (doubt) charge.doubtfulSince = clock.steady();
+    if (doubt) charge.resendUntil = this.#lastResendOf(record.ttlUs);
     this.#add(charge, doubt);
   }
 
@@ -264,9 +280,9 @@ function isHandedBack({ policy }: Part): boolean {
   return countsInMemory(policy) && !hasOnlyPermits(policy);
 }
 
-/** Whether the store certainly lacks a charge. */
-function isUnsent({ resendUntil, doubtfulSince }: Charge): boolean {
-  return resendUntil === undefined && doubtfulSince === undefined;
+/** Whether the store certainly lacks a charge that has an id. */
+function isUnsent({ resendUntil }: Charge): boolean {
+  return resendUntil === undefined;
 }
 
 /** The limiter reuses its parts, and their key may be cut out of a long string, which it would keep in memory. */

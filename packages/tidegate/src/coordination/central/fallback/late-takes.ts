@@ -1,6 +1,7 @@
 // Cleans up after a take that the shared store has not answered in time. A take is the command that charges a request,
 // and it may leave a *reservation* in the store: held units, or the permit of a concurrency limit. Its caller has got
-// the fallback's answer instead, and so will never end that reservation with a settlement.
+// the fallback's answer instead, and so will never end that reservation with a settlement. The exception is a
+// reservation that the fallback has counted: the backlog sends it again under its id, followed by its settlement.
 //
 //   timeout: giveUp() ──► the answer arrives after all: receiveLateAnswer() settles at once
 //          └────────────► no answer: a settlement is tried once a second, until the store is back
@@ -36,11 +37,16 @@ export class TrackedTake {
     this.#context = context;
   }
 
+  get #isInBacklog(): boolean {
+    return this.doubt?.some(({ take }) => take !== undefined) ?? false;
+  }
+
   /** Records that the caller got `fallback` as its answer. Unless the store still answers, all units are given back. */
   giveUp(fallback: Outcome): void {
     this.#wasDenied = !fallback.decision.allowed;
     const mayRun = this.doubt !== undefined;
-    if (mayRun && isAbandoned(this.take)) this.#context.retries.start(this.take);
+    if (mayRun && !this.#isInBacklog && isAbandoned(this.take))
+      this.#context.retries.start(this.take);
   }
 
   /** The store has turned the take away after its timeout, so there is nothing to clean up. */
@@ -68,6 +74,8 @@ export class TrackedTake {
   /** Returns the command that ends a take that the store has allowed too late; undefined if it needs none. */
   #buildLateSettlement(): HeldCommand | undefined {
     const { take } = this;
+    if (this.#isInBacklog) return undefined;
+
     if (this.#wasDenied) {
       // The caller has done no work, so all units go back.
       return isAbandoned(take) ? buildSettlement(take, { used: 0 }) : undefined;

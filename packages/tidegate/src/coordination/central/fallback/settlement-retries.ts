@@ -73,7 +73,7 @@ function ttlUsOf({ record, parts }: TakeCommand): number {
 
 /** The take must have a record or a permit. `used` is its true cost; undefined keeps the estimate. */
 export function buildSettlement(
-  take: TakeCommand,
+  take: Pick<TakeCommand, "parts" | "record" | "permit">,
   { used }: { used: number | undefined },
 ): HeldCommand {
   const id = take.record?.id ?? take.permit!;

@@ -3,6 +3,7 @@
 // docs/design/outages.md has the reasons.
 
 import { getOrCreate } from "../../../platform/collections.ts";
+import { memoize } from "../../../platform/memoize.ts";
 import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
 import type { RemoteStore } from "../../../ports/shared-store.ts";
 import type { StoreContext } from "../../../ports/store.ts";
@@ -78,17 +79,23 @@ export class ProcessNode {
 }
 
 /** Adds a limiter to its node. Without a `nodeName`, the limiter is a node of its own. */
-export function joinNode(context: StoreContext): ProcessNode {
+export function joinNode(context: ConnectedContext): ProcessNode {
   const { nodeName } = context;
   const node = nodeName ? findOrCreateNode(nodeName, context) : new ProcessNode(context);
   node.addLimiter();
   return node;
 }
 
-function findOrCreateNode(name: string, context: StoreContext): ProcessNode {
-  // A process may have loaded several copies of the library, and is still one node.
-  const nodes = sharedByCopies("nodes", () => new Map<string, ProcessNode>());
+function findOrCreateNode(name: string, context: ConnectedContext): ProcessNode {
+  const nodes = nodesOf(context.store);
   return getOrCreate(nodes, name, () => new ProcessNode(context, () => nodes.delete(name)));
+}
+
+/** A process may have loaded several copies of the library, and is still one node of each database. */
+function nodesOf({ adapter }: RemoteStore): Map<string, ProcessNode> {
+  const create = () => new Map<string, ProcessNode>();
+  if (adapter === undefined) return sharedByCopies("nodes", create);
+  return sharedByCopies("nodesOfAdapters", () => memoize(create))(adapter);
 }
 
 /** Creates the object that announces a node, and counts the others. By default, that node has a new identity. */

@@ -51,6 +51,17 @@ test("a check does not wait for the backlog, even that of its own key", async ()
   assert.partialDeepStrictEqual(decision, { remaining: 998, source: "store" });
 });
 
+test("a check neither overtakes a long backlog of its key, nor waits for it", async () => {
+  const { limiter, store, timer, goDown } = await startNode();
+  await goDown();
+  for (let index = 0; index < 1_000; index += 1) await limiter.check(ada, { id: `order-${index}` });
+  store.set("up");
+  await timer.advanceMs(60);
+  store.set("hung");
+
+  assert.partialDeepStrictEqual(await limiter.check(ada), { allowed: false, source: "fallback" });
+});
+
 test("a burst of checks sends at most 128 charges ahead", async () => {
   const { limiter, timer, countCharges } = await startWithBacklog();
 

@@ -158,6 +158,34 @@ for (const ending of ["thaw", "lose"] as const) {
   });
 }
 
+for (const ending of ["thaw", "lose"] as const) {
+  test(`a reservation that timed out is charged its true cost once: ${ending}`, async () => {
+    const node = await startNode();
+    const reservation = await timeOut(node, () => node.limiter.reserve({ ...ada, cost: 10 }));
+    node.store[ending]();
+    await node.goDown();
+    await node.limiter.settle(reservation, 500);
+
+    await node.recover();
+    await node.timer.advanceMs(2_000);
+
+    assert.deepEqual(await node.used(), [500]);
+  });
+}
+
+test("a check whose id the store has forgotten is reported, although nothing else is sent", async () => {
+  const node = await startNode();
+  await timeOut(node, () => node.limiter.check({ ...ada, cost: 100 }, { id: "order-1" }));
+  node.store.lose();
+  await node.goDown();
+  node.clock.advanceMs(3_600_000);
+
+  await node.recover();
+  await node.timer.advanceMs(1_000);
+
+  assert.match(node.losses.join(), /^The store has not received 100 units/);
+});
+
 test("a backlog that may have arrived is dropped once the store has forgotten its id", async () => {
   const node = await startNode();
   await node.goDown();
@@ -177,6 +205,32 @@ test("a backlog that may have arrived is dropped once the store has forgotten it
 });
 
 // Order
+
+test("a reservation that another node cancels before the backlog arrives takes nothing", async () => {
+  const { limiter, store, goDown, recover, inOtherNode } = await startNode();
+  await goDown();
+  const reservation = await limiter.reserve({ ...ada, cost: 100 });
+  store.set("up");
+
+  await inOtherNode((other) => other.settle(reservation, 0));
+  await recover();
+
+  assert.partialDeepStrictEqual((await limiter.usage(ada)).limits, [{ used: 0, held: 0 }]);
+});
+
+for (const id of ["job-1", undefined]) {
+  test(`a true cost counts in the window of its settlement, with the id ${id}`, async () => {
+    const perMinute = fixedWindow({ limit: 100, window: "1m" });
+    const node = await startNode({ limits: [perMinute, monthly] });
+    await node.goDown();
+    await node.limiter.settle(await node.limiter.reserve(ada, { id }), 90);
+    node.clock.advanceMs(60_000);
+
+    await node.recover();
+
+    assert.deepEqual(await node.used(), [0, 90]);
+  });
+}
 
 test("a reset just after the outage clears the units that were still to be sent", async () => {
   const { limiter, store, timer, goDown, recover, countAllowed, used } = await startNode();
