@@ -37,7 +37,7 @@ export class GuardedTakes {
       this.#dropRefutedDenials(tracked.take, outcome, sentAt);
       tracked.receiveLateAnswer(outcome);
 
-      const isCounted = outcome.decision.allowed || tracked.take.chargeDenied;
+      const isCounted = outcome.decision.allowed || tracked.take.chargeDenied === true;
       this.#context.fallback.resolve(tracked.doubt, { isCounted });
     },
     isUncounted: ({ take }, { decision }) =>

@@ -10,7 +10,12 @@
 import type { Decision } from "../../../decisions/decision.ts";
 import { ownCopy } from "../../../policy/counted-key.ts";
 import type { SteadyClock } from "../../../ports/clock.ts";
-import { hasOnlyPermits, mayBeRecorded, nameOfPart } from "../../../ports/parts.ts";
+import {
+  buildSettlement,
+  hasOnlyPermits,
+  mayBeRecorded,
+  nameOfPart,
+} from "../../../ports/parts.ts";
 import type {
   GiveCommand,
   HeldCommand,
@@ -34,7 +39,6 @@ import type { ProcessNode } from "../nodes/process-node.ts";
 import type { ContinuedCounts } from "./continued-counts.ts";
 import type { FailureAnswers } from "./failure-answers.ts";
 import { countsInMemory } from "./fallback-counts.ts";
-import { buildSettlement } from "./settlement-retries.ts";
 
 /** A request waits for this many entries of its keys at most. Each may take a round trip. */
 const MAX_AWAITED_ENTRIES = 4;

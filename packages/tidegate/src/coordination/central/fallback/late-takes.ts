@@ -7,13 +7,13 @@
 //          └────────────► no answer: a settlement is tried once a second, until the store is back
 
 import { type Decision, withCrossed } from "../../../decisions/decision.ts";
-import { withoutUnit } from "../../../ports/parts.ts";
+import { buildSettlement, withoutUnit } from "../../../ports/parts.ts";
 import type { HeldCommand, Outcome, TakeCommand } from "../../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../../ports/telemetry.ts";
 import type { Circuit } from "../breaker/circuit.ts";
 import type { GuardContext } from "../guard-context.ts";
 import type { Doubt } from "./fallback.ts";
-import { buildSettlement, type SettlementRetries } from "./settlement-retries.ts";
+import type { SettlementRetries } from "./settlement-retries.ts";
 
 /** All takes of a limiter share one context. */
 export interface TakeContext extends Pick<GuardContext, "store" | "telemetry"> {

@@ -3,6 +3,7 @@
 // So this file tries once a second to settle it at no cost, until the store answers or the reservation has expired.
 // The take may still be on its way then, so that settlement leaves a tombstone for it (stores/tombstones.ts).
 
+import { buildSettlement } from "../../../ports/parts.ts";
 import type { HeldCommand, TakeCommand } from "../../../ports/store.ts";
 import { BACKGROUND } from "../../../ports/timer.ts";
 import type { GuardContext } from "../guard-context.ts";
@@ -69,13 +70,4 @@ function ttlUsOf({ record, parts }: TakeCommand): number {
 
   const limits = parts.flatMap(({ policy }) => policy.limits);
   return Math.max(...limits.map(({ windowUs }) => windowUs));
-}
-
-/** The take must have a record or a permit. `used` is its true cost; undefined keeps the estimate. */
-export function buildSettlement(
-  take: Pick<TakeCommand, "parts" | "record" | "permit">,
-  { used }: { used: number | undefined },
-): HeldCommand {
-  const id = take.record?.id ?? take.permit!;
-  return { kind: "settle", parts: take.parts.map((part) => ({ ...part, used })), id };
 }
