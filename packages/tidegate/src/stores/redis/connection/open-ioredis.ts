@@ -7,7 +7,6 @@ import type * as Ioredis from "ioredis";
 import { invalid } from "../../../options/problem.ts";
 import type { RedisUrl } from "../../../options/redis-url.ts";
 import { messageOf } from "../../../platform/message-of.ts";
-import type { Random } from "../../../ports/random.ts";
 import { isReadOnly, NO_MOCK } from "../faults.ts";
 import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 import * as bundledIoredis from "./bundled-ioredis.cjs";
@@ -15,9 +14,6 @@ import { type Login, sentinelConnector, serverConnector } from "./connectors.ts"
 import { PASSWORD_TIMEOUT_MS } from "./rotating-password.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
-/** Bounds of the backoff. They are short, so that a restarted Redis is found within a second. */
-const MIN_RECONNECT_MS = 50;
-const MAX_RECONNECT_MS = 300;
 /** Retries after TRYAGAIN and CLUSTERDOWN. The latter take 100 ms each, so they end within CALL_TIMEOUT_MS. */
 const MAX_REDIRECTIONS = 8;
 /** Short, so that all retries after TRYAGAIN end within a timeout of 50 ms, and their error is the reason. */
@@ -126,12 +122,6 @@ function buildServerOptions(address: RedisUrl, tls: ConnectionOptions): object {
 /** A DNS lookup that returns the name itself, so that the socket resolves it later. */
 function keepName(name: string, callback: (error: null, address: string) => void): void {
   callback(null, name);
-}
-
-/** Returns the backoff after so many failed connections. It has jitter, so that not all nodes reconnect at once. */
-export function reconnectMs(failures: number, random: Random): number {
-  const longestMs = Math.min(MIN_RECONNECT_MS * 2 ** Math.min(failures, 10), MAX_RECONNECT_MS);
-  return Math.ceil(longestMs * (0.5 + 0.5 * random.next()));
 }
 
 /** Lets the process end although a client is connected, or waits to reconnect. ioredis has no option for that. */

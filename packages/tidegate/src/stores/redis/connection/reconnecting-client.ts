@@ -15,10 +15,11 @@ import { systemTimer } from "../../../runtime/system.ts";
 import { isOtherProtocol } from "../faults.ts";
 import type { ConnectionEvents } from "../redis-commands.ts";
 import type { AbandonableCommand } from "./abandonable-command.ts";
+import { Backoff, isHangUp } from "./backoff.ts";
 import { connectionError, isNoConnection } from "./connection-errors.ts";
 import type { Login } from "./connectors.ts";
 import { watchHandshakes } from "./handshake-timeout.ts";
-import { openIoredis, reconnectMs, unrefClient } from "./open-ioredis.ts";
+import { openIoredis, unrefClient } from "./open-ioredis.ts";
 import { followSentinels } from "./sentinels.ts";
 
 export class ReconnectingClient {
@@ -26,23 +27,24 @@ export class ReconnectingClient {
   readonly isCluster: boolean;
 
   readonly #login: Login;
+  readonly #backoff: Backoff;
   readonly #stopSentinels: (() => void) | undefined;
   readonly #waiting = new Set<AbandonableCommand>();
 
   #state: "connecting" | "open" | "lost" = "connecting";
   /** Last connection error. ioredis rejects waiting commands with an error that has only the number of attempts. */
   #lastError: unknown;
-  /** Attempts to reconnect since resetBackoff(). The first is made at once. */
-  #reconnects = 0;
+  /** The first error since the latest attempt to connect began. */
+  #attemptError: unknown;
   #isUnrefed = false;
   #events: ConnectionEvents | undefined;
 
   constructor(login: Login, random: Random) {
     const { kind } = login.address;
-    const client = openIoredis(login, () => {
-      this.#reconnects += 1;
-      return this.#reconnects === 1 ? 0 : reconnectMs(this.#reconnects - 1, random);
-    });
+    this.#backoff = new Backoff(random);
+    const client = openIoredis(login, () =>
+      this.#backoff.nextPauseMs(isHangUp(this.#attemptError)),
+    );
     this.ioredis = client;
     this.isCluster = kind === "cluster";
     this.#login = login;
@@ -50,6 +52,10 @@ export class ReconnectingClient {
     // Without a listener, ioredis prints each error.
     client.on("error", (error) => {
       this.#lastError = error;
+      this.#attemptError ??= error;
+    });
+    client.on("connecting", () => {
+      this.#attemptError = undefined;
     });
     client.on("close", () => this.#onClose());
 
@@ -98,7 +104,7 @@ export class ReconnectingClient {
 
   /** Call it when Redis has answered a call, which shows that the connection works. */
   resetBackoff(): void {
-    this.#reconnects = 0;
+    this.#backoff.noteAnswer();
   }
 
   /** Replaces a vague error about the connection by one that names its cause. Returns any other error as it is. */
@@ -160,6 +166,7 @@ export class ReconnectingClient {
 
   #open(): void {
     this.#state = "open";
+    this.#backoff.noteReady();
     this.#lastError = undefined;
 
     const calls = [...this.#waiting];
