@@ -41,6 +41,8 @@ export interface Service {
    * flight have `drain.timeout` to finish. Then everything is closed. Repeated calls return the same promise.
    */
   drain(): Promise<void>;
+  /** After drain(): whether the last counts could not be saved, as on a full disk. The log says how many. */
+  readonly hasLostCounts: boolean;
 }
 
 /**
@@ -124,6 +126,9 @@ export async function startWithFrontends(
     drain() {
       drained ??= drain(configuration, node, resources);
       return drained;
+    },
+    get hasLostCounts() {
+      return node.hasLostCounts;
     },
   };
 }

@@ -17,7 +17,7 @@ import type { DataSettings } from "./data-settings.ts";
 import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import type { NodeSettings } from "./node-settings.ts";
-import { openData } from "./open-data.ts";
+import { type NodeData, openData } from "./open-data.ts";
 import { type NodeDependencies, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 
 /** From WatchedLimiter, it has the limiter and its observers: the telemetry, the readiness and the store's health. */
@@ -50,6 +50,8 @@ export interface ServiceNode extends WatchedLimiter {
   denialId(decision: Decision, request: CheckRequest): string;
   /** Waits for the first ping of the store, and for the changes and counts of the other nodes. */
   ready(): Promise<boolean>;
+  /** After close(): whether the disk has failed to take the last counts. */
+  readonly hasLostCounts: boolean;
 }
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the database cannot be read. */
@@ -71,7 +73,7 @@ export async function openNode(
     throw error;
   }
 
-  const closeLimiterAndData = () => watchedLimiter.close().finally(data.close);
+  const closeLimiterAndData = () => watchedLimiter.close().then(data.close);
   try {
     const control = await openControl(
       { ...dependencies, ...watchedLimiter, configuration, database },
@@ -108,15 +110,19 @@ function startSavingCounts(counts: SavedCounts, parts: NodeParts): void {
   });
 }
 
-function createNode(parts: NodeParts, closeLimiterAndData: () => Promise<void>): ServiceNode {
+function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): ServiceNode {
   const { control, readiness, storeWatch } = parts;
   const member = new Member(parts);
   const peerCountsReceived = parts.joined;
   const caughtUp = Promise.all([member.linked, peerCountsReceived]).then(() => catchUp(parts));
   const denials = openDenials(parts, () => member.name);
+  let hasLostCounts = false;
 
   return {
     ...parts,
+    get hasLostCounts() {
+      return hasLostCounts;
+    },
     get name() {
       return member.name;
     },
@@ -139,7 +145,7 @@ function createNode(parts: NodeParts, closeLimiterAndData: () => Promise<void>):
       member.link?.stopFollowing?.();
       await member.recorder?.close();
       await Promise.all([denials.close(), control.stop(), member.link?.cluster.close()]);
-      await closeLimiterAndData();
+      hasLostCounts = !(await closeLimiterAndData());
     },
   };
 }

@@ -37,7 +37,7 @@ const STOPPING = "\n  Stopping: waiting for calls in flight. Press Ctrl-C again 
 
 /**
  * Runs the service until a signal. The log is JSON on standard error. A terminal gets the banner, and problems as
- * plain text. Returns 0, 1 if the service cannot start, or 2 if the configuration is wrong.
+ * plain text. Returns 0, 1 if it cannot start or cannot save its last counts, or 2 if the configuration is wrong.
  */
 export async function serve(
   { config: file, banner, port }: ServeOptions,
@@ -103,7 +103,7 @@ export async function serve(
   follower.stop();
   if (stdout.isTTY) stdout.write(STOPPING);
   await service.drain();
-  return EXIT.ok;
+  return service.hasLostCounts ? EXIT.failed : EXIT.ok;
 }
 
 function warnOfRatelimitVariables({ environment }: Context): string[] {

@@ -47,6 +47,9 @@ export class CountsWriter {
   #bytesSinceSnapshot = 0;
   /** All changes before this time are saved. */
   #savedUntilMs = 0;
+  /** The store's `changeCount` when the latest pages of changes began, and when the last saved ones did. */
+  #begunCount = 0;
+  #savedCount = 0;
 
   constructor(store: SavedStore, options: AppenderOptions) {
     this.#store = store;
@@ -58,6 +61,11 @@ export class CountsWriter {
   continueAfter(lastId: number, isDamaged: boolean): void {
     this.#appender.continueAfter(lastId);
     if (isDamaged) this.#appender.add(["DELETE FROM counts WHERE id > ?", lastId]);
+  }
+
+  /** The number of allowed requests and other changes that may not be saved. Undefined if the node gossips. */
+  get unsavedChanges(): number | undefined {
+    return this.#gossip === undefined ? this.#store.changeCount - this.#savedCount : undefined;
   }
 
   addGossip(lines: SavedLines): void {
@@ -109,6 +117,7 @@ export class CountsWriter {
   async #writeChanges(): Promise<void> {
     const { timers } = this.#options;
     const startMs = timers.now();
+    if (this.#unfinishedChanges === undefined) this.#begunCount = this.#store.changeCount;
     const pages = this.#unfinishedChanges ?? this.#pages("changes");
 
     let slice: Slice;
@@ -121,6 +130,7 @@ export class CountsWriter {
     } while (!slice.isDone);
 
     this.#savedUntilMs = startMs;
+    this.#savedCount = this.#begunCount;
   }
 
   /** Writes the snapshot for one turn, or until it is complete. */

@@ -43,6 +43,10 @@ export class SavedCounts {
   #damage: string | undefined;
   /** The saved lines of gossip, until it opens. */
   #gossipLines: string[] = [];
+  /** When a save last succeeded, or else when saving began. */
+  #savedAtMs = 0;
+  /** Why the last save has failed; undefined if it has succeeded. */
+  #saveError: unknown;
   /** Undefined before start(). */
   #running:
     | { readonly watcher: CountsWatcher; readonly startMs: number; readonly stopTimer: () => void }
@@ -124,6 +128,7 @@ export class SavedCounts {
       return this.save();
     });
 
+    this.#savedAtMs = startMs;
     this.#running = { watcher, startMs, stopTimer };
     this.#report();
   }
@@ -131,8 +136,15 @@ export class SavedCounts {
   /** Saves the changes so far, or joins the save that is in flight. Reports a failure, and never rejects. */
   readonly save = withoutOverlap(() =>
     this.#writer.write().then(
-      () => this.#report(),
-      (error) => this.#report(error),
+      () => {
+        this.#savedAtMs = this.#options.timers.now();
+        this.#saveError = undefined;
+        this.#report();
+      },
+      (error) => {
+        this.#saveError = error;
+        this.#report();
+      },
     ),
   );
 
@@ -146,7 +158,25 @@ export class SavedCounts {
     this.#running.stopTimer();
   }
 
-  #report(saveError?: unknown): void {
+  /**
+   * Describes the counts that a stop loses. Returns undefined if there are none.
+   * @param isClosed false if close() is still waiting for the disk.
+   */
+  describeUnsaved(isClosed: boolean): string | undefined {
+    const changes = this.#writer.unsavedChanges;
+    const hasFailed = this.#saveError !== undefined;
+    if (this.#running === undefined || changes === 0 || (isClosed && !hasFailed)) return undefined;
+
+    const { timers, database } = this.#options;
+    const seconds = Math.ceil((timers.now() - this.#savedAtMs) / 1_000);
+    const amount = changes === undefined ? "" : ` (allowed requests and other changes: ${changes})`;
+    const reason = hasFailed
+      ? `${messageOf(this.#saveError)}; ${remedyFor(this.#saveError)}`
+      : "the disk is too slow";
+    return `the counts of the last ${seconds} s${amount} could not be saved in ${database.path}: ${reason}`;
+  }
+
+  #report(): void {
     if (this.#running === undefined) return;
 
     const { timers, database } = this.#options;
@@ -154,6 +184,7 @@ export class SavedCounts {
     const isRecent = timers.now() - startMs < DAMAGE_SHOWN_MS;
 
     const problems: string[] = [];
+    const saveError = this.#saveError;
     if (saveError !== undefined) {
       problems.push(
         `the counts cannot be saved in ${database.path} (${messageOf(saveError)}), so a restart would lose them; ` +

@@ -5,11 +5,14 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, openSync } from "node:fs";
+import { existsSync, openSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { SOURCE_COMMAND, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { beforeAll, describe, test } from "vitest";
 import { inDirectory } from "../../config/support.ts";
@@ -188,6 +191,36 @@ for (const { name, output } of [
     child.kill("SIGTERM");
     const [exitCode, signal] = await ended;
     assert.deepEqual({ exitCode, signal }, { exitCode: 0, signal: null });
+  });
+}
+
+for (const { checks, exitCode } of [
+  { checks: 0, exitCode: 0 },
+  { checks: 3, exitCode: 1 },
+]) {
+  test(`a service that cannot save exits with ${exitCode} after ${checks} checks`, {
+    tags: "long",
+  }, async (t) => {
+    // A file stands in the place of the data directory.
+    const directory = join(temporaryFolder("serve"), "data");
+    writeFileSync(directory, "");
+    const port = await freePort();
+    const child = spawn(process.execPath, [TIDEGATE_COMMAND, "serve"], {
+      env: { ...ANY_PORTS, TIDEGATE_HTTP_PORT: `${port}`, TIDEGATE_DATA_DIRECTORY: directory },
+    });
+    t.onTestFinished(() => void child.kill("SIGKILL"));
+    const log = text(child.stderr);
+
+    const url = `http://127.0.0.1:${port}`;
+    await eventually(async () => assert.ok((await fetch(`${url}/readyz`)).ok));
+    for (let count = 0; count < checks; count += 1) {
+      await runHere(["check", "login", "user:1", "--url", url]);
+    }
+    const ended = once(child, "exit");
+    child.kill("SIGTERM");
+
+    assert.deepEqual(await ended, [exitCode, null]);
+    assert.equal(/other changes: 3\) could not be saved/.test(await log), checks > 0);
   });
 }
 

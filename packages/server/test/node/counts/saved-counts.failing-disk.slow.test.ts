@@ -31,6 +31,24 @@ test("a full disk is reported, and nothing is lost once it has room", async () =
   assert.deepEqual(used, { a: 6, b: 6, c: 5, d: 1, 7: 1 });
   assert.deepEqual(problems, []);
   assert.deepEqual(node.problems, []);
+  assert.equal(node.counts.describeUnsaved(true), undefined);
+});
+
+test("a stop on a full disk names the number of requests that are lost", async () => {
+  const { directory } = await withThreeKeys();
+  const node = await open(directory);
+  node.take("a");
+  await node.save();
+
+  await node.database.write(["PRAGMA max_page_count = 1"]);
+  for (let key = 0; key < 5_000; key += 1) node.take(`${key}`);
+  await node.save();
+  node.take("a");
+  assert.equal(node.take("a", 1_000).allowed, false);
+  await node.close();
+
+  assert.match(node.counts.describeUnsaved(true)!, /last \d+ s \(.*: 5001\) .*disk is full/);
+  await assertRestartsWith(directory, { a: 6, 7: 0 });
 });
 
 test("a service starts with its counts if SQLite cannot create a file, as on a full disk", async () => {
