@@ -5,6 +5,13 @@ policies:
     limits: [{ name: daily, algorithm: token-bucket, capacity: 2, refill: 2/d }]
     plans:
       pro: [{ name: daily, algorithm: token-bucket, capacity: 4, refill: 4/d }]
+  open: { <<: *two, onStoreFailure: allow }
+  guarded:
+    <<: *two
+    overrides:
+      - { key: "banned*", blocked: true }
+      - { key: "paying*", plan: pro }
+      - { key: "partner*", unlimited: true }
   closed: { <<: *two, onStoreFailure: deny }
   shared: { <<: *two, onStoreFailure: local }
   divided: { <<: *two, onStoreFailure: share, blockFor: 7d }
@@ -31,6 +38,7 @@ policies:
       - { name: images, algorithm: calendar-window, limit: 0, per: month, unit: images }
       - { name: calls, algorithm: token-bucket, capacity: 500, refill: 1/d }
   images:
+    onStoreFailure: allow
     limits: [{ name: images, algorithm: calendar-window, limit: 0, per: month, unit: images }]
     plans:
       pro: [{ name: images, algorithm: calendar-window, limit: 50, per: month, unit: images }]
@@ -477,14 +485,14 @@ cases:
     - { ping: {}, expect: {} }
     - service: cut
     - { check: { requests: [{ policy: shared }, { policy: closed }] }, expect: { allowed: false, source: fail-closed } }
-    - { check: { requests: [{ policy: shared, cost: 2 }, { policy: api }] }, expect: { allowed: true } }
+    - { check: { requests: [{ policy: shared, cost: 2 }, { policy: open }] }, expect: { allowed: true } }
     - { check: { requests: [{ policy: shared, key: other }, { policy: shared }] }, expect: { allowed: false } }
     - { peek: { policy: shared, key: other, cost: 2 }, times: 2, expect: { allowed: true, source: fallback } }
-    - { check: { policy: api, cost: 6, limits: *own }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: open, cost: 6, limits: *own }, expect: { allowed: true, source: fail-open } }
     - { check: { policy: closed, cost: 6, limits: *own }, expect: { allowed: false, retryAfterMs: 1000 } }
     - { usage: { policy: api }, expect: { error: /unavailable/ } }
-    - { refund: { policy: api }, expect: { error: /unavailable/ } }
-    - { reset: { policy: api }, expect: { error: /unavailable/ } }
+    - { refund: { policy: open }, expect: { error: /unavailable/ } }
+    - { reset: { policy: open }, expect: { error: /unavailable/ } }
     - { block: { policy: api, durationMs: 1000 }, expect: { error: /unavailable/ } }
 
   a mistake is an error, and no outage:
@@ -581,7 +589,7 @@ cases:
 
   the timeout covers the whole response:
     - open: { url: [endless], timeoutMs: 200 }
-    - { check: { policy: api }, expect: { source: fail-open } }
+    - { check: { policy: open }, expect: { source: fail-open } }
 
   a call that was not carried out goes to the next endpoint:
     - open: { url: [dead, secure, stranger-401, service] }
@@ -598,18 +606,18 @@ cases:
 
   a call whose answer is lost is never sent again:
     - open: { url: [lossy, service] }
-    - { check: { policy: many }, expect: { allowed: true, source: fail-open } }
-    - { check: { policy: many }, expect: { source: local, remaining: 998 } }
+    - { check: { policy: open }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: open }, expect: { allowed: true, source: local, remaining: 0 } }
 
   a frozen service opens the circuit, and closes it when it thaws:
     - open: { url: [counted], timeoutMs: 500 }
     - { check: { policy: many }, eventually: true, expect: { source: local } }
     - service: freeze
     # On a starved machine, a client may take a timeout for its own overload, and deny.
-    - { check: { policy: api }, eventually: true, times: 5, expect: { source: fail-open } }
+    - { check: { policy: open }, eventually: true, times: 5, expect: { source: fail-open } }
     - { check: { policy: closed }, times: 40, expect: { allowed: false, source: fail-closed } }
     - calls: { atMost: 7, plusEachSecond: 1 }
-    - { check: { policy: api }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: open }, expect: { allowed: true, source: fail-open } }
     - { warnings: {}, expect: { count: 1 } }
     - service: thaw
     - { check: { policy: many }, eventually: true, times: 10, expect: { source: local } }
@@ -633,14 +641,14 @@ cases:
     - { seen: {}, eventually: true, expect: { probe: true } }
     # On a starved machine, the probe may have been so late that one call replaces it.
     - { ping: {}, expect: { error: /unavailable/ } }
-    - { check: { policy: many }, times: 20, expect: { source: fail-open } }
+    - { check: { policy: many }, times: 20, expect: { source: fallback } }
     - { seen: {}, expect: { call: null } }
 
   an idle client notices the recovery, so its next burst is limited:
     - open: { url: [counted] }
     - { ping: {}, expect: {} }
     - service: cut
-    - { check: { policy: api }, times: 5, expect: { source: fail-open } }
+    - { check: { policy: open }, times: 5, expect: { source: fail-open } }
     - service: mend
     - { seen: {}, eventually: true, expect: { probe: true } }
     # The answer to the probe may still be on its way.
@@ -658,8 +666,8 @@ cases:
     - { reserve: { policy: tokens, key: early, cost: { tokens: 1 } }, expect: { source: local } }
     - service: kill
     - { settle: {}, expect: { settled: false } }
-    - { check: { policy: api }, times: 6, expect: { allowed: true, source: fail-open } }
-    - { check: { policy: api, cost: 3 }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: open }, times: 6, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: open, cost: 3 }, expect: { allowed: true, source: fail-open } }
     - { check: { policy: closed, cost: 3 }, expect: { allowed: false, retryAfterMs: null } }
     - { check: { policy: closed }, expect: { allowed: false, source: fail-closed, retryAfterMs: 1000 } }
     - { check: { policy: closed, cost: 0 }, expect: { allowed: true } }
@@ -710,6 +718,89 @@ cases:
     - { warnings: {}, expect: { count: 1 } }
     - service: start
     - { check: { policy: closed }, eventually: true, expect: { allowed: true, source: local } }
+
+  by default, a client counts in an outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { policy: api }, times: 2, expect: { allowed: true, source: fallback } }
+    - { check: { policy: api }, times: 20, expect: { allowed: false, source: fallback } }
+
+  a denial holds in an outage, for the same limits and no smaller cost:
+    - open: { url: [counted] }
+    - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
+    - { check: { policy: api }, expect: { allowed: false, source: local } }
+    - { check: { policy: open, cost: 2 }, expect: { allowed: true } }
+    - { reserve: { requests: [{ policy: many }, { policy: open, cost: 2 }] }, expect: { allowed: false } }
+    - { check: { policy: tokens, cost: { tokens: 90 } }, expect: { allowed: true } }
+    - { check: { policy: tokens, cost: { tokens: 50 } }, expect: { allowed: false } }
+    - service: cut
+    - check: { policy: api }
+      times: 20
+      expect: { allowed: false, source: cache, limitName: daily, limit: 2, retryAfterMs: '/^43\d{6}$/' }
+    - { reserve: { policy: api, cost: 2 }, expect: { allowed: false, source: cache } }
+    - { check: { policy: api, cost: 0 }, expect: { allowed: true } }
+    - { check: { policy: api, plan: pro }, expect: { allowed: true } }
+    - { check: { policy: api, key: other }, expect: { allowed: true } }
+    - { check: { policy: open, cost: 2 }, expect: { allowed: false, source: cache } }
+    - { check: { policy: open }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: tokens, cost: { tokens: 60 } }, expect: { allowed: false, source: cache } }
+    - { check: { policy: tokens, cost: { tokens: 5 } }, expect: { allowed: true } }
+    - { check: { requests: [{ policy: dozen }, { policy: api }] }, expect: { allowed: false, source: cache } }
+    - { check: { policy: dozen }, expect: { allowed: true, remaining: 11 } }
+
+  a block holds in an outage, whoever has made it:
+    - open: { url: [counted] }
+    - { check: { policy: guarded, key: banned }, expect: { allowed: false } }
+    - { block: { policy: api, durationMs: 3600000 }, expect: {} }
+    - { block: { policy: api, durationMs: 1 }, expect: {} }
+    - { block: { policy: trial, durationMs: 3600000 }, expect: {} }
+    - service: cut
+    - check: { policy: guarded, key: banned }
+      times: 20
+      expect: { allowed: false, source: cache, limitName: blocked, retryAfterMs: null }
+    - { refund: { policy: api }, expect: { source: fallback } }
+    - check: { policy: api, plan: pro }
+      expect: { allowed: false, source: cache, limitName: blocked, retryAfterMs: '/^3[56]\d{5}$/' }
+    - { check: { policy: trial }, expect: { allowed: true } }
+
+  a denial that has ended does not return in an outage:
+    - open: { url: [counted] }
+    - { check: { policy: api, key: refunded }, times: 3 }
+    - { refund: { policy: api, key: refunded }, expect: { remaining: 1 } }
+    - { check: { policy: api, key: cleared }, times: 3 }
+    - { reset: { policy: api, key: cleared }, expect: {} }
+    - { block: { policy: api, key: pardoned, durationMs: 3600000 }, expect: {} }
+    - { unblock: { policy: api, key: pardoned }, expect: {} }
+    - { check: { policy: api, key: upgraded }, times: 3 }
+    - { check: { policy: api, key: upgraded, plan: pro }, expect: { allowed: true } }
+    - { reserve: { policy: jobs }, expect: { allowed: true } }
+    - { check: { policy: jobs }, expect: { allowed: false } }
+    - { settle: {}, expect: { settled: true } }
+    - { check: { policy: paced }, eventually: true, expect: { allowed: false } }
+    - service: cut
+    - { check: { policy: jobs }, expect: { allowed: true } }
+    - { check: { policy: api, key: refunded }, expect: { allowed: true } }
+    - { check: { policy: api, key: cleared }, expect: { allowed: true } }
+    - { check: { policy: api, key: pardoned }, expect: { allowed: true } }
+    - { check: { policy: api, key: upgraded }, expect: { allowed: true } }
+    - { check: { policy: paced }, eventually: true, expect: { allowed: true, source: fallback } }
+
+  local does not hold a key with a higher limit to that of its policy:
+    - open: { url: [counted] }
+    - { check: { policy: guarded, key: paying }, expect: { limit: 4 } }
+    - { check: { policy: guarded, key: partner }, expect: { allowed: true } }
+    - { check: { policy: guarded, key: paying-too-much }, times: 5 }
+    - { check: { policy: guarded }, expect: { limit: 2 } }
+    - service: cut
+    - { check: { policy: guarded, key: paying }, times: 3, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: guarded, key: partner, cost: 50 }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: guarded, key: paying-too-much }, expect: { allowed: false, source: cache } }
+    - { check: { policy: guarded }, expect: { allowed: true, source: fallback } }
+    - { reserve: { requests: [{ policy: guarded, key: paying }, { policy: jobs }] }, expect: { allowed: true } }
+    - { check: { policy: jobs }, expect: { allowed: false } }
+    - { settle: {}, expect: { settled: true } }
+    - { check: { policy: jobs }, expect: { allowed: true } }
 
   the options replace the answer of a policy, and divide its limit:
     - open: { url: [counted], onServiceFailure: share, expectedClients: 2 }
@@ -795,6 +886,8 @@ cases:
         x-should-retry: "false"
         body: /<h1>Quota exceeded\. Try again in more than 20 days\.</
     - service: cut
+    - { get: { accept: text/html }, expect: *quota }
+    - { reset: { policy: quota, key: 127.0.0.1 }, expect: {} }
     - { get: {}, expect: { status: 200 } }
     - { get: { accept: text/html }, expect: *quota }
 

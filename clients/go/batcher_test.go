@@ -80,7 +80,7 @@ func TestALostBatchIsNotSentAgain(t *testing.T) {
 		network.losesResponses = true
 		together(lostCalls, func(int) {
 			decision := checkOK(t, client, request)
-			assert.Equal(t, "Source", decision.Source, sourceOutage)
+			assert.Equal(t, "Source", decision.Source, "fallback")
 		})
 
 		network.losesResponses = false

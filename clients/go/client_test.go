@@ -140,7 +140,7 @@ func TestALostAnswerOnAReusedConnectionIsChargedOnce(t *testing.T) {
 
 	service.LoseNextAnswer()
 	lost, _ := service.Client.Check(t.Context(), request)
-	assert.Equal(t, "Source", lost.Source, "fail-open")
+	assert.Equal(t, "Source", lost.Source, "fallback")
 
 	next, _ := service.Client.Check(t.Context(), request)
 	assert.Equal(t, "units left of 3", next.Remaining, 1)

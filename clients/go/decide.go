@@ -66,6 +66,9 @@ func (call decisionCall) isBatchable(policies *catalog) bool {
 // finishDecision returns the service's decision of a call that has ended, or else that of the fallback.
 func (c *Client) finishDecision(call decisionCall, callTicket ticket) (*Reservation, error) {
 	reservation, err := c.readReservation(callTicket)
+	if err == nil {
+		c.fallback.known.observe(c.remote.catalog.Load(), call.requests, &reservation.Decision)
+	}
 	if errors.Is(err, errOverload) {
 		c.log.WarnThrottled(warnTooBusy)
 	}

@@ -13,7 +13,7 @@ type Decision struct {
 	Allowed       bool
 	Policy        string
 	Key           string
-	Source        string // during an outage "fail-open", "fail-closed" or "fallback"
+	Source        string // during an outage "fallback", "cache", "fail-open" or "fail-closed"
 	LimitName     string
 	Limit         int64
 	Remaining     int64

@@ -15,6 +15,7 @@ type fallback struct {
 	forcedMode       FailureMode // replaces that of all policies, unless it is empty
 	expectedClients  int64
 	serviceRepliedAt func() time.Time
+	known            *knownKeys
 
 	mu      sync.Mutex
 	buckets *bucket.Store
@@ -25,6 +26,7 @@ func newFallback(options Options, serviceRepliedAt func() time.Time) *fallback {
 		forcedMode:       options.OnServiceFailure,
 		expectedClients:  int64(options.ExpectedClients),
 		serviceRepliedAt: serviceRepliedAt,
+		known:            newKnownKeys(),
 		buckets:          bucket.NewStore(),
 	}
 }
@@ -46,7 +48,7 @@ func (f *fallback) decide(policies *catalog, call decisionCall, cause error) (*R
 		}
 
 		var charges []charge
-		decision, isDecided := rules.decideWithoutCounting(request, cause)
+		decision, isDecided := f.decideWithoutCounting(policies, request, rules, cause)
 		if !isDecided {
 			decision, charges = f.localRequest(request, rules).take(f.buckets, call.method)
 		}
@@ -65,6 +67,18 @@ func (f *fallback) decide(policies *catalog, call decisionCall, cause error) (*R
 		reservation.hold = hold
 	}
 	return reservation, nil
+}
+
+// decideWithoutCounting repeats a denial of the service, or else follows the rules. It reports false if the decision
+// depends on the counts in this process.
+func (f *fallback) decideWithoutCounting(policies *catalog, request Request, r rules, cause error) (Decision, bool) {
+	if denial, holds := f.known.findDenial(policies, request); holds && !r.isShadow {
+		return denial, true
+	}
+	if r.mode == Local && f.known.isRaised(request) {
+		r.mode = Allow
+	}
+	return r.decideWithoutCounting(request, cause)
 }
 
 // localRules returns the rules of a request if it is counted in the mode Local. During an outage, a refund or a reset
@@ -117,7 +131,7 @@ func (f *fallback) findRules(policies *catalog, request Request) (rules, error) 
 
 	name := policies.policyFor(request)
 	settings := policies.Policies[name]
-	mode := cmp.Or(f.forcedMode, settings.OnStoreFailure, Allow)
+	mode := cmp.Or(f.forcedMode, settings.OnStoreFailure, Local)
 	return rules{policy: name, mode: mode, isShadow: settings.Shadow, limits: limits}, nil
 }
 

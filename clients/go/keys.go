@@ -75,8 +75,12 @@ func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) 
 	result, err := callService[decisionResult](ctx, c.remote, methodRefund, body)
 	if isOutage(err) {
 		if decision, ok := c.fallback.refund(c.remote.catalog.Load(), request); ok {
+			c.fallback.known.dropUnlessBlocked(request)
 			return decision, nil
 		}
+	}
+	if err == nil {
+		c.fallback.known.dropUnlessBlocked(request)
 	}
 	return result.decision(), err
 }
@@ -95,6 +99,9 @@ func (c *Client) ResetWith(ctx context.Context, request Request, options ResetOp
 
 	err := c.changeKey(ctx, methodReset, request.Key, body)
 	if options.Limit != "" {
+		if err == nil {
+			c.fallback.known.dropUnlessBlocked(request)
+		}
 		return err // the fallback cannot reset a single limit
 	}
 
@@ -107,6 +114,7 @@ func (c *Client) ResetWith(ctx context.Context, request Request, options ResetOp
 	}
 	// The fallback is reset even if the service is up. Otherwise the count of one outage would return in the next.
 	c.fallback.reset(policies, request)
+	c.fallback.known.dropDenial(request)
 	return nil
 }
 
@@ -114,12 +122,20 @@ func (c *Client) ResetWith(ctx context.Context, request Request, options ResetOp
 func (c *Client) Block(ctx context.Context, request Request, length time.Duration) error {
 	body := keyBody(request)
 	body.Duration = formatDuration(max(length, 0))
-	return c.changeKey(ctx, methodBlock, request.Key, body)
+	err := c.changeKey(ctx, methodBlock, request.Key, body)
+	if err == nil {
+		c.fallback.known.block(request, length)
+	}
+	return err
 }
 
 // Unblock ends the block of a key, and keeps its counts. It fails if an override blocks the key.
 func (c *Client) Unblock(ctx context.Context, request Request) error {
-	return c.changeKey(ctx, methodUnblock, request.Key, keyBody(request))
+	err := c.changeKey(ctx, methodUnblock, request.Key, keyBody(request))
+	if err == nil {
+		c.fallback.known.dropDenial(request)
+	}
+	return err
 }
 
 // changeKey makes a call that has no result, and warns if the caller seems to mean many keys.

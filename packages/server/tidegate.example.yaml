@@ -47,8 +47,8 @@ policies:
       # after at most 30 seconds.
       - { algorithm: concurrency, limit: 3, ttl: 30s }
 
-  # More options of a policy. If Redis does not answer within the timeout, onStoreFailure decides: allow, deny,
-  # local, which counts the whole limits in each node's memory, or share, which divides them among the nodes.
+  # More options of a policy. If Redis does not answer within the timeout, onStoreFailure decides: local, the
+  # default, counts the whole limits in each node's memory, and share divides them among the nodes. Or set allow or deny.
   #
   # calls:
   #   limits:
@@ -60,7 +60,7 @@ policies:
   #   nearLimit: 90%
   #   shadow: true
   #   timeout: 50ms
-  #   onStoreFailure: local
+  #   onStoreFailure: share
   #
   # A policy with coordination hybrid has two more settings, shown with their defaults. It needs a Redis.
   #

@@ -5,14 +5,12 @@ import type { Timer } from "tidegate/internal";
 import { positiveInteger, validateOptions, validateTelemetry } from "tidegate/internal";
 import {
   FAILURE_ANSWERS,
-  hasFallback,
   invalid,
   optionError,
   parseBoundedDuration,
   rejectPlaceholder,
   validateWord,
 } from "tidegate/internal/options";
-import type { LocalFallback } from "./local-fallback.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
 /** Options of createClient(). */
@@ -28,11 +26,6 @@ export interface ClientOptions {
   readonly timeout?: string | number;
   /** Decision if the service does not answer in time, for all policies. Default: `onStoreFailure` of each policy. */
   readonly onServiceFailure?: OnStoreFailure;
-  /**
-   * Pass `localFallback` of this package to count in the client's memory under "local" and "share". Without it, the
-   * client allows the requests of such policies, and warns. `expectedClients` and `initialPolicies` need it.
-   */
-  readonly localFallback?: LocalFallback;
   /** Number of clients, 1 to 10,000; default 1. The fallback "share" divides each limit by it. */
   readonly expectedClients?: number;
   /** Policies for the fallback, until the service has sent its own. They matter if it is down from the start. */
@@ -59,7 +52,6 @@ const OPTIONS = [
   "token",
   "timeout",
   "onServiceFailure",
-  "localFallback",
   "expectedClients",
   "initialPolicies",
   "telemetry",
@@ -99,7 +91,6 @@ export function readSettings(options: ClientOptions): ClientSettings {
     throw optionError("initialPolicies", "an object", initialPolicies);
   }
   validateTelemetry(options.telemetry);
-  validateFallback(options);
 
   return { ...options, urls, timeoutMs: parseBoundedDuration("timeout", timeout, TIMEOUT) };
 }
@@ -110,20 +101,6 @@ function validateToken(token: string | undefined): void {
 
   const remedy = "check for a trailing newline";
   throw invalid({ path: ["token"], expected: "printable ASCII without spaces", remedy });
-}
-
-function validateFallback(options: ClientOptions): void {
-  const { localFallback, onServiceFailure, expectedClients, initialPolicies } = options;
-  if (typeof localFallback === "function") return;
-
-  const isNeeded =
-    hasFallback(onServiceFailure) || (expectedClients ?? initialPolicies) !== undefined;
-  if (!isNeeded && localFallback === undefined) return;
-
-  const expected = 'the localFallback function exported by "tidegate-client"';
-  const remedy =
-    'expectedClients, initialPolicies and onServiceFailure: "local" or "share" need it';
-  throw optionError("localFallback", expected, localFallback, remedy);
 }
 
 function validateUrl(url: unknown, { fetch }: ClientOptions): void {

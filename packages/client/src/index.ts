@@ -2,4 +2,3 @@
 
 export type { ClientOptions } from "./client-options.ts";
 export { createClient } from "./create-client.ts";
-export { type LocalFallback, localFallback } from "./local-fallback.ts";

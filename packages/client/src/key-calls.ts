@@ -1,12 +1,12 @@
-// usage, refund, reset, block and unblock over the network. For outages, the client may have a fallback: a limiter with
-// counts and blocks of its own. These calls keep it in step:
+// usage, refund, reset, block and unblock over the network. For outages, the client has a fallback: the denials that it
+// knows, and a limiter with counts of its own. These calls keep it in step:
 //
-//            after a success   if the service is unavailable
-//   refund   -                 the fallback refunds instead (*)
-//   reset    repeated there    the fallback resets instead (*)
-//            A reset with the option `limit` is not repeated, and rejects in an outage.
-//   block    repeated there    the fallback blocks too, and the call rejects
-//   unblock  repeated there    the call rejects
+//            after a success     if the service is unavailable
+//   refund   drops the denial    the fallback refunds instead (*)
+//   reset    repeated there      the fallback resets instead (*)
+//            A reset with the option `limit` only drops the denial, and rejects in an outage.
+//   block    repeated there      the fallback blocks too, and the call rejects
+//   unblock  repeated there      the call rejects
 //
 // (*) This is the handler `local`. It applies only if the policy's `onStoreFailure` is "local"; others reject.
 
@@ -36,10 +36,12 @@ export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
     usage: createUsage(remote),
 
     refund: (request, options) =>
-      runCall("refund", options, () => {
+      runCall("refund", options, async () => {
         const body = withId(checkBody(request), options?.id);
         const local = () => mirror.limiter.refund(request, options);
-        return remote.call({ method: "refund", body }, { local });
+        const decision = await remote.call({ method: "refund", body }, { local });
+        mirror.denials.dropUnlessBlocked(request);
+        return decision;
       }),
 
     reset: (request, options) =>
@@ -54,6 +56,9 @@ export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
         warnOfPattern(request.key);
         // If `local` has run in place of the service, a second reset does no harm.
         if (isWholeKey) await repeatInFallback(local);
+
+        if (isWholeKey) mirror.denials.drop(request);
+        else mirror.denials.dropUnlessBlocked(request);
       }),
 
     block: (request, duration, options) =>
@@ -64,7 +69,7 @@ export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
         // The fallback blocks the key even if the service is unavailable.
         await remote
           .call({ method: "block", body })
-          .finally(() => repeatInFallback(() => mirror.limiter.block(request, body.duration)));
+          .finally(() => mirror.denials.block(request, ms));
         warnOfPattern(request.key);
       }),
 
@@ -72,6 +77,7 @@ export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
       runCall("unblock", options, async () => {
         await remote.call({ method: "unblock", body: keyBody(request) });
         warnOfPattern(request.key);
+        mirror.denials.drop(request);
         await repeatInFallback(() => mirror.limiter.unblock(request));
       }),
   };

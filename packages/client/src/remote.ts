@@ -117,7 +117,7 @@ export class Remote {
     }
 
     this.mirror.rememberOverrides(requests, answer);
-    if (handlers.fallback !== undefined) this.mirror.observe(answer, sentAtUs);
+    if (handlers.fallback !== undefined) this.mirror.observe(requests, answer, sentAtUs);
     this.#reportThresholds(answer);
     return readResult(call, answer) as Result;
   }

@@ -1,6 +1,6 @@
 // A client may have several URLs. A call that surely was not carried out goes to the next one. A call that may have
 // been carried out is not charged again, and the policy's onStoreFailure decides it. `decide` returns the source of a
-// decision with its outcome: "local" is the service itself, and "fail-open" the client.
+// decision with its outcome: "local" is the service itself, and "fallback" the client.
 //
 // The policies are those of support.ts. API has 4 units, and the key "mallory" is blocked. JOB takes the only permit of
 // its policy. "trap N" refers to the list of common mistakes in test/README.md.
@@ -37,7 +37,7 @@ test("a ping moves on after a lost answer, although a check of the same tick doe
 
   const [decision] = await Promise.all([decide(client), client.ping()]);
 
-  assert.equal(decision, "fail-open allows");
+  assert.equal(decision, "fallback allows");
 });
 
 test("an overloaded service sends the call to the next endpoint", async (t) => {
@@ -67,7 +67,7 @@ test("any failure to connect sends the call to the next endpoint", async (t) => 
     { cause: unreachable, expected: "local allows" },
     { cause: new AggregateError([unreachable, unreachable]), expected: "local allows" },
     // After a failed read, the call may have been carried out.
-    { cause: { ...unreachable, syscall: "read" }, expected: "fail-open allows" },
+    { cause: { ...unreachable, syscall: "read" }, expected: "fallback allows" },
   ]) {
     const client = connect(t, {
       url: ["http://gone", url],
@@ -109,7 +109,7 @@ test("trap 4: a call whose answer was lost is not sent again", async (t) => {
   const lossyUrl = await startLossyProxy(t, port);
   const client = connect(t, { url: [lossyUrl, url] });
 
-  assert.equal(await decide(client), "fail-open allows");
+  assert.equal(await decide(client), "fallback allows");
   assert.equal(
     (await client.check(API)).remaining,
     2,
@@ -138,7 +138,7 @@ test("after a lost answer, the next endpoint still denies blocked and exhausted 
   const decisions = await newClient().checkEach([fresh, blocked]);
   assert.deepEqual(
     decisions.map(({ allowed, source }) => `${source} ${allowed}`),
-    ["fail-open true", "local false"],
+    ["fallback true", "local false"],
   );
   assert.equal((await direct.peek(fresh)).remaining, 3, "charged once, by the lost call");
 });

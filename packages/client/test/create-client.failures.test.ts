@@ -32,14 +32,14 @@ test("onStoreFailure of each policy decides, with this client's share of the lim
 
   await service.drain();
 
-  assert.equal(await decide(client), "fail-open allows");
+  assert.equal(await decide(client), "fallback allows");
   assert.equal(await decide(client, { ...API, policy: "strict" }), "fail-closed denies");
   // Each of two clients has 2 of the 4 units.
   assert.equal(await decide(client, { ...SHARED, cost: 2 }), "fallback allows");
   assert.equal(await decide(client, SHARED), "fallback denies");
   assert.equal((await client.check([API, SHARED])).allowed, false);
   assert.equal(await decide(denying), "fail-closed denies");
-  await assert.rejects(client.refund(API), { code: "STORE_UNAVAILABLE" });
+  await assert.rejects(client.refund(SHARED), { code: "STORE_UNAVAILABLE" });
   await assert.rejects(client.check({ ...API, policy: "apo" }), { code: "UNKNOWN_POLICY" });
 });
 
@@ -77,7 +77,7 @@ test("a failed call is reported although the circuit stays closed", async (t) =>
   await client.ping();
 
   network.isDown = true;
-  assert.equal(await decide(client), "fail-open allows");
+  assert.equal(await decide(client), "fallback allows");
   network.isDown = false;
   assert.equal(await decide(client), "local allows");
 

@@ -22,11 +22,8 @@ loginContract(async (policies) => {
 
 test("an outage denies, even if the service's policies would allow", async (t) => {
   const limits = [slidingLog({ limit: 5, window: "1h" })];
-  const policies = {
-    "login-pair": { limits },
-    "login-address": { limits },
-    "login-account": { limits },
-  };
+  const policy = { limits, onStoreFailure: "allow" } as const;
+  const policies = { "login-pair": policy, "login-address": policy, "login-account": policy };
   const { url } = await serve(t, { policies });
   const network = createNetwork();
   const connected = connect(t, { url, fetch: network.fetch });

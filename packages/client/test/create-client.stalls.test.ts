@@ -2,7 +2,7 @@
 // flight time out, its circuit opens, and later becomes half-open to send a probe. The queued checks wait for that.
 //
 // The client's timers are manual. A decision of the service has the source "local"; one that the client had to make
-// without it has "fail-open".
+// without it has "fallback".
 // Needs its own process: it replaces the system timer.
 
 import assert from "node:assert/strict";
@@ -91,8 +91,8 @@ test("a batch waits through a stall, and a single check does not", async (t) => 
   const single = decide(client);
   await advance(TIMEOUT_MS + 50);
 
-  assert.equal(await single, "fail-open allows");
-  assert.equal(await decide(client), "fail-open allows");
+  assert.equal(await single, "fallback allows");
+  assert.equal(await decide(client), "fallback allows");
 
   await recover();
   assert.deepEqual(await sources, { local: 3 * CALLS_IN_FLIGHT });
@@ -104,7 +104,7 @@ test("a long stall loses only the calls in flight: the others wait for the circu
   await advance(LONG_STALL_MS);
   await recover();
 
-  assert.deepEqual(await sources, { "fail-open": CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
+  assert.deepEqual(await sources, { fallback: CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
 });
 
 test("the rest of a batch goes to the next endpoint", async (t) => {
@@ -112,7 +112,7 @@ test("the rest of a batch goes to the next endpoint", async (t) => {
 
   await advance(LOST_AFTER_MS);
 
-  assert.deepEqual(await sources, { "fail-open": CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
+  assert.deepEqual(await sources, { fallback: CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
 });
 
 test("in a lasting outage, onStoreFailure decides a batch at its deadline", async (t) => {
@@ -120,5 +120,5 @@ test("in a lasting outage, onStoreFailure decides a batch at its deadline", asyn
 
   await advance(QUEUE_DEADLINE_MS);
 
-  assert.deepEqual(await sources, { "fail-open": 3 * CALLS_IN_FLIGHT });
+  assert.deepEqual(await sources, { fallback: 3 * CALLS_IN_FLIGHT });
 });

@@ -9,7 +9,7 @@ import {
   type PolicyOptions,
   tokenBucket,
 } from "tidegate";
-import { type ClientOptions, createClient, localFallback } from "tidegate-client";
+import { type ClientOptions, createClient } from "tidegate-client";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { PERMISSIONS } from "../../server/src/access/caller.ts";
@@ -73,12 +73,11 @@ export async function serve(
   return { ...started, port, url: `http://127.0.0.1:${port}` };
 }
 
-/** Creates a silent client with a local fallback. Its timeout is so long that even a busy machine meets it. */
+/** Creates a silent client. Its timeout is so long that even a busy machine meets it. */
 export function connect(t: Scope, options: ClientOptions): Limiter {
   const client = createClient({
     timeout: "1m",
     telemetry: { onWarning() {} },
-    localFallback,
     ...options,
   });
   t.onTestFinished(() => client.close());

@@ -159,7 +159,7 @@ export const policyEntries = {
   onStoreFailure: optional(word(FAILURE_ANSWERS), {
     description:
       "the answer if the store times out: [`allow`, `deny`, `local` or `share`](failures.md)",
-    otherwise: "`allow`",
+    otherwise: "`local`",
   }),
   maxOvershoot: optional(
     checked(checkOption("maxOvershoot"), { type: "number", exclusiveMinimum: 0, maximum: 1 }),

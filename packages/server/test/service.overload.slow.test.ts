@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow, type PolicyOptions } from "tidegate";
 import { systemTimer } from "tidegate/internal";
-import { createClient, localFallback } from "tidegate-client";
+import { createClient } from "tidegate-client";
 import {
   assertFloodIsLimited,
   createPacedStore,
@@ -170,7 +170,6 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     const client = createClient({
       url: `http://127.0.0.1:${service.addresses.http.port}`,
       onServiceFailure: onStoreFailure,
-      localFallback,
       telemetry: { onWarning() {} },
       fetch: replies.fetch,
     });

@@ -16,12 +16,12 @@ const FILE = `
 access: { anonymous: { permissions: [check, hold, reset] } }
 policies:
   api:
+    onStoreFailure: allow
     limits: [{ algorithm: fixed-window, limit: 100, window: 36500d }]
   login:
     onStoreFailure: deny
     limits: [{ algorithm: fixed-window, limit: 100, window: 36500d }]
   search:
-    onStoreFailure: local
     limits: [{ algorithm: fixed-window, limit: 100, window: 36500d }]
 `;
 const POLICIES = ["api", "login", "search"];
@@ -174,6 +174,13 @@ describe("store outage", { skip: withoutRedis }, () => {
     const { node, reason } = lines[0]!.fields as { node: string; reason: string };
     assert.equal(node, redis.url);
     assert.match(reason, /ECONNREFUSED|closed|reset/i);
+  });
+
+  test("by default, a limit of 100 allows 100 without Redis", async (context) => {
+    const { ask } = await serve(context, `redis://127.0.0.1:${await freePort()}`);
+    let allowed = 0;
+    for (let times = 0; times < 120; times += 1) allowed += Number((await ask("search")).allowed);
+    assert.equal(allowed, 100);
   });
 
   test("late answers of a frozen Redis are counted", async (context) => {

@@ -38,11 +38,8 @@ const OPTION_NAMES = ["binding", "waitUntil", "objects", "cacheDenials"];
 const DEFAULT_OBJECTS = 16;
 const MAX_OBJECTS = 10_000;
 
-/**
- * The timeout is long, because the object may be on another continent. A flood can still make it time out, so the
- * fallback counts in memory instead of allowing everything.
- */
-const DEFAULTS = { timeout: 500, onStoreFailure: "local" } as const;
+/** The default timeout is long, because the object may be on another continent. */
+const TIMEOUT_MS = 500;
 
 const MESSAGES = {
   back: "The Durable Objects are available again: limits are enforced.",
@@ -79,7 +76,11 @@ export function durableObjectStore(options: DurableObjectStoreOptions): Store {
     waitUntil(response.catch(() => undefined));
     return response;
   });
-  const shared = shareStore(remote, { defaults: DEFAULTS, messages: MESSAGES, cacheDenials });
+  const shared = shareStore(remote, {
+    defaultTimeoutMs: TIMEOUT_MS,
+    messages: MESSAGES,
+    cacheDenials,
+  });
 
   // A microtask still runs within the same request, so no request has to wait for the work of another.
   const open = (context: StoreContext) =>

@@ -6,7 +6,7 @@ import { rejectPlaceholder } from "./options/placeholder.ts";
 import { type FieldName, invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { asRecord } from "./platform/untyped.ts";
-import { APPLICATION_DEFAULTS } from "./policy/policy-options.ts";
+import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { UNTIL_BACK } from "./runtime/warnings.ts";
@@ -48,7 +48,7 @@ export function postgresStore(options: PostgresStoreOptions): Store {
   const database = new PostgresDatabase(buildPoolConfig(options), validateTable(options.table));
 
   const store = shareStore(new SqlStore(database), {
-    defaults: APPLICATION_DEFAULTS,
+    defaultTimeoutMs: APPLICATION_TIMEOUT_MS,
     messages: MESSAGES,
     cacheDenials: options.cacheDenials,
   });

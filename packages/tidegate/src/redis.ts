@@ -3,7 +3,7 @@
 import { shareStore } from "./coordination/share-store.ts";
 import { invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
-import { APPLICATION_DEFAULTS } from "./policy/policy-options.ts";
+import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { StoreLink } from "./ports/shared-store.ts";
 import { watchFreezes } from "./runtime/freeze-watch.ts";
@@ -72,7 +72,7 @@ export function redisStore(options: RedisStoreOptions): Store {
   };
 
   const shared = shareStore(store, {
-    defaults: APPLICATION_DEFAULTS,
+    defaultTimeoutMs: APPLICATION_TIMEOUT_MS,
     cacheDenials: options.cacheDenials,
     current: reopenIfClosed,
     link: store.isServerless ? undefined : link,

@@ -4,7 +4,7 @@ import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { shareStore } from "./coordination/share-store.ts";
 import { optionError, validateOptions } from "./options/options.ts";
-import { APPLICATION_DEFAULTS } from "./policy/policy-options.ts";
+import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { createWallClock } from "./runtime/system-clock.ts";
@@ -36,7 +36,7 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
 
   const database = new SqliteDatabase(path, createWallClock());
   const store = shareStore(new SqlStore(database), {
-    defaults: APPLICATION_DEFAULTS,
+    defaultTimeoutMs: APPLICATION_TIMEOUT_MS,
     messages: createOutageMessages(path),
     cacheDenials: options.cacheDenials,
   });

@@ -2,7 +2,7 @@
 // the client ignores it. No newer version exists yet, so these tests add to a request or to a recorded response.
 
 import assert from "node:assert/strict";
-import { createClient, localFallback } from "tidegate-client";
+import { createClient } from "tidegate-client";
 import { test } from "vitest";
 import { expectClientReads } from "./client-formats.ts";
 import { startWith } from "./sample-service.ts";
@@ -39,7 +39,6 @@ test("the client warns about policies that it cannot read", async () => {
   const client = createClient({
     url: "http://service",
     timeout: "1m",
-    localFallback,
     onServiceFailure: "local",
     fetch: async () => new Response(responses[0]!.replaceAll("sliding-window", "new")),
     telemetry: { onWarning: ({ code }) => void codes.push(code) },

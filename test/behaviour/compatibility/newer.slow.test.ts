@@ -23,9 +23,16 @@ import { openAdminPeer } from "./peer-format.ts";
 import { type DatabaseRows, startWith } from "./sample-service.ts";
 import { readSample } from "./samples.ts";
 import { aloneWithGossip, markRecordedNodeAlive, withRedis } from "./service-formats.ts";
-import { DIVISIBLE } from "./story.ts";
+import { DIVISIBLE, POLICIES } from "./story.ts";
 
 const ANN = { policy: "fixed", key: "ann" };
+
+/** Under "local", a refund would succeed in memory, and hide the error of the store. */
+function limiterWithoutFallback(store: Parameters<typeof limiterOn>[0]) {
+  const limiter = limiterOn(store);
+  limiter.setPolicy("fixed", { ...POLICIES.fixed!, onStoreFailure: "allow" });
+  return limiter;
+}
 
 type Edit = (text: string) => string;
 
@@ -65,7 +72,7 @@ for (const { name, edit, message } of NEWER_PAGES) {
       ([object, key, state, expires]): ObjectRow => [object, key, edit(state), expires],
     );
     const objects = openObjects(saved);
-    const limiter = limiterOn(objects.store);
+    const limiter = limiterWithoutFallback(objects.store);
 
     await assert.rejects(limiter.refund(ANN), message);
     await assert.rejects(limiter.usage(ANN), /run one version, and delete old rows/);
@@ -97,7 +104,10 @@ test("a Worker and a Durable Object of different versions reject each other", as
   ];
 
   for (const store of stores) {
-    await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);
+    await assert.rejects(
+      limiterWithoutFallback(store).refund(ANN),
+      /different versions of Tidegate/,
+    );
   }
 });
 

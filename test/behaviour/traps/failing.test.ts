@@ -111,7 +111,7 @@ describe("a store that fails on command", () => {
     assert.equal((await limiter.check({ ...request, cost: 2 })).source, "cache");
 
     const raised = [fixedWindow({ limit: 200, window: "1h" })];
-    limiter.setPolicy("allow", { limits: raised });
+    limiter.setPolicy("allow", { limits: raised, onStoreFailure: "allow" });
     assert.deepEqual(brief(await limiter.check({ ...request, cost: 2 })), {
       allowed: true,
       remaining: 200,

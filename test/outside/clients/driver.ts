@@ -13,7 +13,7 @@ import { text } from "node:stream/consumers";
 import express from "express";
 import type { Limiter, Reservation } from "tidegate";
 import { rateLimit } from "tidegate/express";
-import { createClient, localFallback } from "tidegate-client";
+import { createClient } from "tidegate-client";
 
 /** A call of `schedule`, whose work lasts until the step `finish`. */
 interface Job {
@@ -55,7 +55,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     await client?.close();
     warnings = 0;
     const fetch = ca && fetchWith({ ca, cert, key });
-    client = createClient({ ...options, timeout: timeoutMs, fetch, localFallback });
+    client = createClient({ ...options, timeout: timeoutMs, fetch });
   },
 
   // Plain calls

@@ -91,7 +91,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         with self.assertNoLogs("tidegate_client"):
             decisions = await asyncio.gather(*(self.check(plan="pro") for _ in range(7)))
 
-        self.assertEqual({answer.source for answer in decisions}, {"fail-open"})
+        self.assertEqual({answer.source for answer in decisions}, {"fallback"})
         self.assertEqual((await self.check(plan="pro")).remaining, 10 - 7 - 1)
 
     async def test_a_flood_of_one_key_lets_no_other_key_fail_open(self):
@@ -178,7 +178,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         with mock.patch.object(_remote, "MAX_QUEUE_SECONDS", 60), self.assertLogs("tidegate_client"):
             sources = [self.source_after_queueing(seconds, "check") for seconds in (30, 0.5)]
 
-        self.assertEqual(sources, ["overload", "fail-open"])
+        self.assertEqual(sources, ["overload", "fallback"])
         self.assertEqual(self.batch_sizes, [])
 
     async def test_a_middleware_queues_for_less_time_than_a_check(self):

@@ -1,6 +1,6 @@
 // The dashboard with several nodes, and while Redis is down. Each node is a real service and serves a dashboard of its
 // own, which must show the changes and the traffic of all nodes, or say what it cannot know. Unless a test has its own
-// file, the policy `api` allows a key 3 units, and allows all requests in an outage.
+// file, the policy `api` allows a key 3 units, and counts in memory in an outage.
 
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
@@ -100,7 +100,10 @@ test("while Redis is down, a warning is on top and a rejected form can be sent a
   await see(page, "earlier denial");
   await visit(page, "key?policy=api&key=a");
   await see(page, "counts are unknown");
-  await see(page.getByRole("alert"), /^Redis is down since .*: api allows all requests\.$/);
+  await see(
+    page.getByRole("alert"),
+    /^Redis is down since .*: api is counted by each node alone\.$/,
+  );
 
   await press(page, "Block");
   await submit(page);
@@ -148,7 +151,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
 
   await redis.stop();
   const alert = page.getByRole("alert");
-  await see(alert, "api allows all requests; login denies all requests.");
+  await see(alert, "api is counted by each node alone; login denies all requests.");
   await see(alert, /^Cause: /);
   await see(page, "on 1 of 2 nodes");
   await see(page.locator(".tiles"), "+ unknown");

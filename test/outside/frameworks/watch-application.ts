@@ -7,7 +7,7 @@ import { createLimiter, tokenBucket } from "tidegate";
 import { gossip, httpTransport } from "tidegate/gossip";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
-import { createClient, localFallback } from "tidegate-client";
+import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
@@ -47,7 +47,6 @@ async function startApplication(
     telemetry,
     // Nothing listens there.
     url: `http://127.0.0.1:${await freePort()}`,
-    localFallback,
     initialPolicies: { remote: { limits } },
   });
   t.onTestFinished(async () => {

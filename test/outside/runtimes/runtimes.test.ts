@@ -217,7 +217,7 @@ describe("workerd without the modules of Node", () => {
 
   test("falls back during an outage, and returns to the service", async () => {
     await proxy.turn({ kind: "refuse" });
-    for (let times = 0; times < 10; times += 1) assert.equal(await getText("/source"), "fail-open");
+    for (let times = 0; times < 10; times += 1) assert.equal(await getText("/source"), "fallback");
 
     await proxy.turn({ kind: "pass" });
     await eventually(async () => assert.equal(await getText("/source"), "local"));

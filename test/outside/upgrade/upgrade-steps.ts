@@ -11,4 +11,11 @@ export interface UpgradeStep {
   readonly after: string;
 }
 
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  {
+    changelog: "Remove `localFallback`",
+    file: "docs/client.md",
+    before: ", localFallback }",
+    after: " }",
+  },
+];

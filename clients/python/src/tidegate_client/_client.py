@@ -138,15 +138,15 @@ class Client:
         if limit is None:
             self._core.reset_all_limits(body)
         else:
-            self._core.change_key("reset", body)
+            self._core.reset_one_limit(body)
 
     def block(self, policy: str, key: Key, seconds: float | str, **choice: Unpack[Choice]) -> None:
         """Deny a key on all nodes. `seconds` may be the text of a Retry-After, which blocks for a day at most."""
-        self._core.change_key("block", build_body(policy, key, choice) | {"duration": format_duration(seconds)})
+        self._core.block(build_body(policy, key, choice), seconds)
 
     def unblock(self, policy: str, key: Key, **choice: Unpack[Choice]) -> None:
         """End the block of a key, and keep its counts. Raise TidegateError if an override blocks the key."""
-        self._core.change_key("unblock", build_body(policy, key, choice))
+        self._core.unblock(build_body(policy, key, choice))
 
     def ping(self) -> None:
         """Raise TidegateError unless an endpoint answers."""

@@ -15,7 +15,7 @@ from ._fallback.fallback import Fallback
 from ._fallback.local_hold import LocalHold
 from ._log import ThrottledLog
 from ._parsing import parse_decision
-from ._requests import Json, Used, validate_cost, without_none
+from ._requests import Json, Used, format_duration, validate_cost, without_none
 from ._reservations.hold_slot import slot_of, with_hold
 from ._reservations.keeper import Keeper
 from ._results import Decision, Settlement
@@ -26,6 +26,7 @@ from ._waiting.queues import WaitQueues
 from ._waiting.reply import Reply, parse_reply
 
 WILDCARD_OR_IP_RANGE = re.compile(r"\*|^(\d+\.){3}\d+/\d+$")
+MAX_PLAIN_BLOCK_SECONDS = 365 * 86_400
 
 JOBS_CUT_SHORT = "Jobs were still running when close() timed out, so their permits were released. Raise the timeout."
 NO_PATTERNS = (
@@ -56,11 +57,12 @@ class Core:
             url, answer = self.remote.call(method, body)
         except UnavailableError as error:
             return self.fall_back(method, body, error)
-        return self.read_answer(url, answer)
+        return self.read_answer(body, url, answer)
 
-    def read_answer(self, url: str, answer: Json) -> Decision:
+    def read_answer(self, body: Json, url: str, answer: Json) -> Decision:
         """Return the decision in an endpoint's answer. If it holds units or permits, keep them from expiring."""
         decision = parse_decision(answer)
+        self._fallback.observe(self.remote.catalog, body, decision)
         if answer["result"].get("ttlMs"):
             return with_hold(decision, self._keeper.keep(url, answer["result"]))
         return decision
@@ -136,13 +138,16 @@ class Core:
             decision = self._fallback.refund(self.remote.catalog, body)
             if decision is None:
                 raise
-            return decision
-        return parse_decision(answer)
+        else:
+            decision = parse_decision(answer)
+
+        self._fallback.known_keys.drop_denial(body, ends_block=False)
+        return decision
 
     def reset_all_limits(self, body: Json) -> None:
         """Reset a key at the service and in the fallback."""
         try:
-            self.change_key("reset", body)
+            self._change_key("reset", body)
         except OverloadError:
             raise  # as in refund()
         except UnavailableError:
@@ -151,8 +156,26 @@ class Core:
 
         # Even if the service has answered. Otherwise, the count of one outage would come back in the next.
         self._fallback.reset(self.remote.catalog, body)
+        self._fallback.known_keys.drop_denial(body, ends_block=True)
 
-    def change_key(self, method: str, body: Json) -> None:
+    def reset_one_limit(self, body: Json) -> None:
+        """Reset the limit that the body names, at the service."""
+        self._change_key("reset", body)
+        self._fallback.known_keys.drop_denial(body, ends_block=False)
+
+    def block(self, body: Json, seconds: float | str) -> None:
+        """Block a key at the service, and in later outages."""
+        self._change_key("block", body | {"duration": format_duration(seconds)})
+        # Only the service reads a text, or a number so large that it may be a Unix time. A check then shows the block.
+        if not isinstance(seconds, str) and 0 < seconds <= MAX_PLAIN_BLOCK_SECONDS:
+            self._fallback.known_keys.block(body, seconds)
+
+    def unblock(self, body: Json) -> None:
+        """End the block of a key."""
+        self._change_key("unblock", body)
+        self._fallback.known_keys.drop_denial(body, ends_block=True)
+
+    def _change_key(self, method: str, body: Json) -> None:
         """Reset, block or unblock a key at the service."""
         self.remote.call(method, body)
         if WILDCARD_OR_IP_RANGE.search(body["key"]):
@@ -193,4 +216,4 @@ class Core:
             url, answer = self.remote.call("reserve", body)
         except UnavailableError as error:
             return Reply(self.fall_back("reserve", body, error), sent_at)
-        return parse_reply(self.read_answer(url, answer), sent_at, answer["result"])
+        return parse_reply(self.read_answer(body, url, answer), sent_at, answer["result"])

@@ -1,46 +1,51 @@
 // The client's copy of the service's policies, which arrive as a catalog with a reply. It describes limits without a
 // call, and decides while the service is unavailable. How it decides depends on what it has:
 //
-//   nothing about the policy        allows or denies all requests, as `onServiceFailure` says
-//   the policy                      the same, but by default as the policy's `onStoreFailure` says
-//   the policy and `localFallback`  the same, but "local" and "share" count the requests in a limiter in memory
+//   nothing about the policy   allows or denies all requests, as `onServiceFailure` says
+//   a denial of the key        repeats it, until its time to retry
+//   the policy                 follows its `onStoreFailure`, and by default counts the requests in memory
 
-import type {
-  CheckRequest,
-  Decision,
-  LimitChoice,
-  Limiter,
-  PolicyDescription,
-  Warning,
+import {
+  type CheckRequest,
+  type Decision,
+  isCounted,
+  type LimitChoice,
+  type Limiter,
+  type PolicyDescription,
+  type Warning,
 } from "tidegate";
 import {
   combineDecisions,
+  createSystemClock,
   EXACT_KEY_WARNING,
   type InternalTelemetry,
   withDegraded,
 } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/platform";
 import type { ClientSettings } from "../client-options.ts";
-import type { LocalFallback } from "../local-fallback.ts";
 import type { BatchAnswer, PolicyCatalog } from "../protocol.ts";
 import { listIn, type RequestsBody } from "../request-bodies.ts";
-import { findCatalogWarnings } from "./catalog-warnings.ts";
+import { KnownDenials } from "./known-denials.ts";
 import { KnownOverrides } from "./known-overrides.ts";
-import { createCounting, type LocalCall, type Offline } from "./offline.ts";
+import { LocalLimiter } from "./local-limiter.ts";
+import { findMissingShare } from "./missing-share.ts";
+import type { LocalCall, Offline } from "./offline.ts";
+import { RaisedKeys } from "./raised-keys.ts";
 import { decideUncounted, failClosed, failOpen } from "./uncounted.ts";
 import { UncountedPolicies } from "./uncounted-policies.ts";
 
 export class Mirror {
+  readonly denials = new KnownDenials(createSystemClock());
   #version: string | undefined;
   /** Decides during an outage: `#withoutCounting` at first, and the local limiter once that has policies. */
   #decider: Offline;
   readonly #withoutCounting: UncountedPolicies;
-  /** Undefined without the option `localFallback`. */
-  readonly #createLocalLimiter: ReturnType<LocalFallback> | undefined;
+  readonly #localLimiter: LocalLimiter;
   readonly #settings: ClientSettings;
   readonly #telemetry: InternalTelemetry;
   /** The limits of single keys, as far as answers have shown them. */
   readonly #overrides = new KnownOverrides();
+  readonly #raisedKeys = new RaisedKeys();
 
   /** @param answeredAt returns when the service last answered, in microseconds. */
   constructor(settings: ClientSettings, telemetry: InternalTelemetry, answeredAt: () => number) {
@@ -48,7 +53,7 @@ export class Mirror {
     this.#telemetry = telemetry;
     this.#withoutCounting = new UncountedPolicies(settings);
     this.#decider = this.#withoutCounting;
-    this.#createLocalLimiter = settings.localFallback?.(settings.expectedClients ?? 1, answeredAt);
+    this.#localLimiter = new LocalLimiter(settings.expectedClients ?? 1, answeredAt);
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 
@@ -57,7 +62,7 @@ export class Mirror {
     return this.#version;
   }
 
-  /** The limiter of `localFallback`. It throws UNKNOWN_POLICY if the client does not count. */
+  /** The limiter in the client's memory. It throws UNKNOWN_POLICY if the client has no policies to count. */
   get limiter(): Limiter {
     return this.#decider.limiter;
   }
@@ -75,7 +80,7 @@ export class Mirror {
     // `parts` has the decision of each request, or undefined where the decider is still needed.
     const parts = [...denials];
     for (const [index, request] of listIn(body).entries()) {
-      if (this.lacks(request.policy)) parts[index] ??= this.#decideWithoutPolicy(request);
+      parts[index] ??= this.#decideWithoutCount(request);
     }
     if (!("requests" in body)) return parts[0] ?? this.#decider.decide(body, call);
 
@@ -89,6 +94,19 @@ export class Mirror {
 
     const decision = await this.#decider.decide(undecided, call);
     return { ...withDegraded(decision, decided), parts: fillGaps(parts, decision.parts ?? []) };
+  }
+
+  /** Returns undefined if the request is for the decider. */
+  #decideWithoutCount(request: CheckRequest): Decision | undefined {
+    if (this.lacks(request.policy)) return this.#decideWithoutPolicy(request);
+
+    const denial = this.denials.find(request);
+    if (denial === undefined && !this.#raisedKeys.has(request)) return undefined;
+
+    const policy = this.#decider.describe(request.policy ?? "", request.key, request);
+    if (policy.shadow) return undefined;
+    if (denial !== undefined) return denial;
+    return this.isLocal(request.policy) ? decideUncounted(policy, request, "fail-open") : undefined;
   }
 
   #decideWithoutPolicy(request: CheckRequest): Decision {
@@ -127,23 +145,39 @@ export class Mirror {
     return !this.lacks(policy) && this.#decider.isLocal(policy);
   }
 
-  /** Ends the fallback's blocks of the keys that the service has allowed. */
-  observe(answer: BatchAnswer, askedAt: number): void {
-    this.#decider.observe(answer, askedAt);
+  /** Receives the service's decisions of a call, so that the next outage continues from them. */
+  observe(requests: readonly CheckRequest[], { result }: BatchAnswer, askedAt: number): void {
+    // The result of checkEach is an array, and that of a list has parts.
+    const decisions = Array.isArray(result) ? result : ((result as Decision).parts ?? [result]);
+
+    for (const [index, request] of requests.entries()) {
+      const decision: Decision | null | undefined = decisions[index];
+      if (!decision || !isCounted(decision)) continue;
+
+      this.#decider.observe(decision, askedAt);
+      this.denials.observe(request, decision, askedAt);
+      if (request.limits === undefined) {
+        const common = this.#withoutCounting.findLimits(decision.policy, request.plan);
+        this.#raisedKeys.observe(request, decision, common);
+      }
+    }
   }
 
   /** Adopts the catalog of a reply. */
   update(catalog: PolicyCatalog): void {
     if (catalog.version === this.#version) return;
     this.#version = catalog.version;
-    for (const warning of findCatalogWarnings(catalog, this.#settings)) {
-      this.#telemetry.onWarning?.(warning);
-    }
+    this.denials.dropUnlessBlocked();
+
+    const warning = findMissingShare(catalog, this.#settings);
+    if (warning !== undefined) this.#telemetry.onWarning?.(warning);
 
     try {
       this.#withoutCounting.update(catalog);
       this.#openLimiter(catalog);
     } catch (error) {
+      // The earlier limiter would reject a new policy, and describe outdated limits.
+      this.#decider = this.#withoutCounting;
       const message = `The client cannot read the service's policies; upgrade tidegate-client: ${messageOf(error)}`;
       this.#telemetry.onWarning?.({ code: "TIDEGATE_CLIENT_OUTDATED", message });
     }
@@ -161,11 +195,14 @@ export class Mirror {
     this.#overrides.update(requests, answer);
   }
 
-  /** Replaces the limiter of `localFallback` by one with these policies. Its counts stay. */
+  /** Replaces the local limiter by one with these policies. Its counts stay. */
   #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {
     const { policies, defaultPolicy, region } = catalog;
     const { onServiceFailure } = this.#settings;
-    if (this.#createLocalLimiter === undefined || Object.keys(policies).length === 0) return;
+    if (Object.keys(policies).length === 0) {
+      this.#decider = this.#withoutCounting;
+      return;
+    }
 
     const entries = Object.entries(policies).map(([name, policy]) => [
       name,
@@ -176,9 +213,7 @@ export class Mirror {
       // The client reports this one itself.
       if (warning.code !== EXACT_KEY_WARNING.code) this.#telemetry.onWarning?.(warning);
     };
-    this.#decider = createCounting(
-      this.#createLocalLimiter({ ...options, telemetry: { onWarning } }),
-    );
+    this.#decider = this.#localLimiter.open({ ...options, telemetry: { onWarning } });
   }
 }
 

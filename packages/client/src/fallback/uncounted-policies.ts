@@ -1,5 +1,6 @@
-// The service's policies, for a client without `localFallback`. While the service is unavailable, each policy allows or
-// denies all requests, as its `onStoreFailure` says. The policies arrive with a reply of the service, as a catalog.
+// The service's policies, for a client that cannot count them, as if a newer service has a new algorithm. The catalog
+// also has their limits as plain numbers. In an outage, a policy with "deny" then denies all requests, and the others
+// allow them.
 
 import {
   type CheckRequest,
@@ -41,6 +42,11 @@ export class UncountedPolicies implements Offline {
       }
       this.#descriptions.set(name, plans);
     }
+  }
+
+  /** Returns no limits if the catalog lacks the policy or the plan. */
+  findLimits(policy: string, plan = NO_PLAN): PolicyDescription["limits"] {
+    return this.#descriptions.get(policy)?.get(plan)?.limits ?? [];
   }
 
   describe(policy: string, key?: string, choice: LimitChoice = {}): PolicyDescription {

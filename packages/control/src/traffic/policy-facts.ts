@@ -1,6 +1,7 @@
 // The properties of a policy that its metrics depend on.
 
 import type { CoordinationName, Limit, OnStoreFailure, PolicyOptions, Source } from "tidegate";
+import { DEFAULT_ON_STORE_FAILURE } from "tidegate/internal/options";
 
 /** Properties of a policy that decide which of its series exist before their first event. */
 export interface PolicyFacts {
@@ -27,7 +28,7 @@ export function collectPolicyFacts(
   policy: PolicyOptions,
   coordination: CoordinationName,
 ): PolicyFacts {
-  const { shadow = false, onStoreFailure = "allow" } = policy;
+  const { shadow = false, onStoreFailure = DEFAULT_ON_STORE_FAILURE } = policy;
   return {
     source: USUAL_SOURCES[coordination],
     soft: allLimitsOf(policy).some((limit) => "soft" in limit && limit.soft),

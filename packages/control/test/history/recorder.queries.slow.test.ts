@@ -69,7 +69,9 @@ test("a reader finds no name of another policy in an outage, or by the id of a d
 
   // The token "api" may read only the policy of that name.
   const { call, status, explain } = adminOf(service.addresses.admin.port, "api");
-  await eventually(async () => assert.match((await status()).degraded[0]!, /`api` allows all/));
+  await eventually(async () =>
+    assert.match((await status()).degraded[0]!, /`api` is counted by each node/),
+  );
   for (const path of ["/status", "/history", "/history?policy=", "/policies"])
     assert.doesNotMatch(JSON.stringify(await call("GET", path).catch(String)), /login/, path);
   await assert.rejects(explain({ id: JSON.parse(text).problem.instance }), /403/);

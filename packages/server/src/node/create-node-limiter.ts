@@ -48,8 +48,8 @@ export async function createNodeLimiter(
       expectedNodes: settings.expectedNodes,
       region: settings.region,
       maxBytes: keepsOwnCounts ? settings.maxMemory : undefined,
-      // The service does not take the defaults of an application: its proxies give up early, and it fails open.
-      store: wrapStore(store.isShared ? { ...store, defaults: undefined } : store),
+      // The service does not take the timeout of an application, because its proxies give up early.
+      store: wrapStore(store.isShared ? { ...store, defaultTimeoutMs: undefined } : store),
       gossip: gossip?.limiterOption,
       telemetry,
       clock,

@@ -48,7 +48,7 @@ describe("the publications of applications", SUITE_OPTIONS, () => {
 
     assert.partialDeepStrictEqual(limiter.describe("api"), ofApplication);
     assert.partialDeepStrictEqual(await shown("api"), ofApplication);
-    assert.partialDeepStrictEqual(await shown("own"), { timeoutMs: 50, onStoreFailure: "allow" });
+    assert.partialDeepStrictEqual(await shown("own"), { timeoutMs: 50, onStoreFailure: "local" });
 
     await node.call("PUT", "/policies/api", { definition: withCapacity(7) });
 
@@ -68,7 +68,7 @@ describe("the publications of applications", SUITE_OPTIONS, () => {
 
     await eventually(async () => {
       const { degraded } = await node.status();
-      assert.match(degraded.join(), /`own` allows all requests; `api` is counted by each node/);
+      assert.match(degraded.join(), /`(own|api)`, `(own|api)` are counted by each node/);
     });
   });
 

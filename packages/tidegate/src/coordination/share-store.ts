@@ -21,7 +21,7 @@ import { CreditStore } from "./hybrid/credit-store.ts";
 
 export interface ShareOptions
   extends SharedStoreOptions,
-    Partial<Pick<SharedStore, "defaults" | "validateLimits" | "link">> {
+    Partial<Pick<SharedStore, "defaultTimeoutMs" | "validateLimits" | "link">> {
   /** The warnings at the start and the end of an outage. Default: those for Redis. */
   readonly messages?: OutageMessages;
   /**
@@ -35,7 +35,7 @@ export interface ShareOptions
 const NO_HOOKS = {};
 
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
-  const { defaults, validateLimits, link, messages, current = () => remote } = options;
+  const { defaultTimeoutMs, validateLimits, link, messages, current = () => remote } = options;
   const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
 
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.
@@ -46,7 +46,7 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
   return {
     isShared: true,
     remote,
-    defaults,
+    defaultTimeoutMs,
     validateLimits,
     link,
     telemetryOf: (hooks, clock) => telemetryOf(hooks ?? NO_HOOKS, clock),

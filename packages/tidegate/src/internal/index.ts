@@ -13,7 +13,7 @@ export type { Reservations } from "../calls/reservations/reservations.ts";
 export { createReadAll } from "../calls/usage/read-all.ts";
 export { JobScheduler } from "../calls/waiting/schedule.ts";
 export { combineDecisions } from "../decisions/combine.ts";
-export { createUnlimited } from "../decisions/decision.ts";
+export { BLOCKED, createUnlimited, isBlocked } from "../decisions/decision.ts";
 export { withDegraded } from "../decisions/degraded-source.ts";
 export { holdsNothing, holdsPermits, NOTHING_HELD } from "../decisions/holdings.ts";
 export { isReported } from "../decisions/keeps-waiting.ts";

@@ -81,8 +81,9 @@ export { effectText, validateOverride } from "../policy/overrides/overrides.ts";
 export { writtenLimits } from "../policy/overrides/written-limits.ts";
 export { createPolicy } from "../policy/policy.ts";
 export {
-  APPLICATION_DEFAULTS,
+  APPLICATION_TIMEOUT_MS,
   COORDINATIONS,
+  DEFAULT_ON_STORE_FAILURE,
   dependsOnNodes,
   FAILURE_ANSWERS,
   hasFallback,

@@ -14,11 +14,11 @@ import {
 import { type FieldName, within } from "../options/problem.ts";
 import type { NamedLimits } from "./named-limits.ts";
 import {
+  DEFAULT_ON_STORE_FAILURE,
   FAILURE_ANSWERS,
   PARTITIONS,
   POLICY_OPTIONS,
   type PolicyOptions,
-  type StoreDefaults,
 } from "./policy-options.ts";
 import { readShare, resolveThresholds } from "./thresholds.ts";
 
@@ -29,8 +29,6 @@ export const MAX_RECORD_MS = 86_400_000;
 
 /** The default timeout of the service, whose proxies give up early. */
 export const SERVICE_TIMEOUT_MS = 50;
-/** The service fails open. In an application, the store brings defaults of its own. */
-const SERVICE_DEFAULTS: StoreDefaults = { timeout: SERVICE_TIMEOUT_MS, onStoreFailure: "allow" };
 /** The default with `maxOvershoot`. Few checks then wait for the store, so it may be on another continent. */
 const CREDIT_TIMEOUT_MS = 500;
 /** The longest timeout. Tidegate's own Redis connection ends a call after a second anyway. */
@@ -55,8 +53,8 @@ export interface PolicyBase {
    * "gossip", and if `minCredit` asks for credit.
    */
   readonly isExact?: boolean;
-  /** The defaults of the application's store. Without them, the policy has the defaults of the service. */
-  readonly storeDefaults?: StoreDefaults | undefined;
+  /** The default `timeout` of the application's store. Without it, the policy has that of the service. */
+  readonly defaultTimeoutMs?: number | undefined;
   readonly validateLimits?: ValidateLimits | undefined;
   /** Returns the part of a limit that the node's region has. Only a policy with `regions` has it. */
   readonly partOf?: (limit: CompiledLimit) => CompiledLimit;
@@ -101,10 +99,10 @@ function readThresholds(base: PolicyBase, { limits, names }: NamedLimits): numbe
 }
 
 /** Reads the settings that depend on how nodes share a count. */
-function readSharing({ settings, storeDefaults = SERVICE_DEFAULTS }: PolicyBase) {
+function readSharing({ settings, defaultTimeoutMs = SERVICE_TIMEOUT_MS }: PolicyBase) {
   const {
-    timeout = settings.maxOvershoot ? CREDIT_TIMEOUT_MS : storeDefaults.timeout,
-    onStoreFailure = storeDefaults.onStoreFailure,
+    timeout = settings.maxOvershoot ? CREDIT_TIMEOUT_MS : defaultTimeoutMs,
+    onStoreFailure = DEFAULT_ON_STORE_FAILURE,
     minCredit = 0,
     partition = "full",
   } = settings;

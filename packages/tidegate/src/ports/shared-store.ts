@@ -2,7 +2,6 @@
 // shareStore() makes a SharedStore of it, by adding timeouts, circuit breakers and the coordinations.
 
 import type { Policy } from "../policy/policy.ts";
-import type { StoreDefaults } from "../policy/policy-options.ts";
 import type { ValidateLimits } from "../policy/policy-settings.ts";
 import type { SteadyClock } from "./clock.ts";
 import type { CountFeed } from "./count-feed.ts";
@@ -89,8 +88,8 @@ export function countRosters(rosters: readonly string[]): RosterCounts {
 export interface SharedStore {
   readonly isShared: true;
   readonly remote: RemoteStore;
-  /** Settings for the policies that do not set them. Undefined for the defaults of the service. */
-  readonly defaults: StoreDefaults | undefined;
+  /** The `timeout` of the policies that set none. Undefined for that of the service. */
+  readonly defaultTimeoutMs: number | undefined;
   /** Only a store that cannot keep every limit has it. */
   readonly validateLimits?: ValidateLimits | undefined;
   /** Undefined unless the store is a Redis with a lasting connection. */

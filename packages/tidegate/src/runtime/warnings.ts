@@ -44,9 +44,9 @@ export const SERVICE_MESSAGES = {
   back: "The Tidegate service is available again.",
   unavailable: (node: string, reason: string | undefined) =>
     `The Tidegate service at ${node} is unavailable (${reason}). Unless another endpoint answers, limits are not ` +
-    "enforced as configured: the fallback applies, and by default allows all requests. If the token was never " +
-    "accepted, every call fails instead. Check that the service is running, and check the client's url, token and " +
-    "timeout.",
+    "enforced as configured: by default, each client counts alone, or allows all requests if it has no policies " +
+    "yet. If the token was never accepted, every call fails instead. Check that the service is running, and check " +
+    "the client's url, token and timeout.",
 };
 
 export function memoryFull(policy: string): Warning {

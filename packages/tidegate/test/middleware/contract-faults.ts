@@ -191,7 +191,9 @@ function describeStoreFailures(serve: Serve, problemType: string): void {
   });
 
   it("allows requests if the store fails and the policy fails open", async () => {
-    const { limiter } = createSetup(wrapStore(failingStore(DOWN)));
+    const limits = [tokenBucket({ capacity: 3, refill: "1/10s" })];
+    const policies = { api: { limits, onStoreFailure: "allow" as const } };
+    const { limiter } = createSetup(wrapStore(failingStore(DOWN)), policies);
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
 
     for (let times = 0; times < 10; times += 1) {

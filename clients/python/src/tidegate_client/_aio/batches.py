@@ -111,7 +111,7 @@ class Batcher:
     def _outcome_of_answer(self, call: _Call, url: str, answer: Json) -> Outcome:
         try:
             raise_for_problem(answer)
-            return self._core.read_answer(url, answer)
+            return self._core.read_answer(call.body, url, answer)
         except Exception as error:
             return self._outcome_of_failure(call, error)
 

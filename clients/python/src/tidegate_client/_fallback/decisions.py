@@ -48,8 +48,12 @@ def deny_for(decision: Decision, seconds: float) -> Decision:
 
 def deny_too_large(decision: Decision) -> Decision:
     """Turn a decision into the denial of a cost that the limit can never allow."""
-    problem = _quota_exceeded(decision, "This request is larger than the rate limit allows. Retrying will not help.")
-    return replace(decision, allowed=False, retry_after=None, headers={"X-Should-Retry": "false"}, problem=problem)
+    return _deny_for_good(decision, "This request is larger than the rate limit allows.")
+
+
+def deny_blocked(decision: Decision) -> Decision:
+    """Turn a decision into the denial of a key that is blocked for good."""
+    return _deny_for_good(decision, "Your requests are blocked.")
 
 
 def deny_unavailable(decision: Decision, source: str) -> Decision:
@@ -84,6 +88,11 @@ def retry_advice(wait: float) -> str:
         if seconds >= 2 * unit_seconds:
             return f"Try again in {math.ceil(seconds / unit_seconds)} {unit}."
     return "Try again in 1 second."
+
+
+def _deny_for_good(decision: Decision, reason: str) -> Decision:
+    problem = _quota_exceeded(decision, f"{reason} Retrying will not help.")
+    return replace(decision, allowed=False, retry_after=None, headers={"X-Should-Retry": "false"}, problem=problem)
 
 
 def _quota_exceeded(decision: Decision, detail: str) -> Json:

@@ -1,7 +1,7 @@
 """Decides without the service, by the `onStoreFailure` in the catalog, which is the client's copy of the policies.
 
 "allow" and "deny" need no count. "local" counts the whole limit in this process, and "share" counts the limit divided
-by the expected number of clients.
+by the expected number of clients. In every mode, a denial of the service holds until its time to retry.
 """
 
 import threading
@@ -16,6 +16,7 @@ from .._requests import Cost, Json, OnFailure, cost_of, requests_in
 from .._reservations.hold_slot import with_hold
 from .._results import Decision
 from .decisions import deny_too_large, deny_unavailable, strictest, unlimited
+from .known_keys import KnownKeys
 from .local_counts import LocalCounts, LocalRequest, amount_for
 from .local_hold import Charge, LocalHold
 from .rules import Rules, find_rules
@@ -28,6 +29,7 @@ class Fallback:
         self, forced_mode: OnFailure | None, expected_clients: int, service_answered_at: Callable[[], float] = lambda: 0
     ) -> None:
         """`forced_mode` replaces the `onStoreFailure` of all policies."""
+        self.known_keys = KnownKeys()
         self._forced_mode = forced_mode
         self._expected_clients = expected_clients
         self._lock = threading.RLock()
@@ -62,6 +64,12 @@ class Fallback:
         is_counted = any(part.source == "fallback" for part in parts)
         return with_hold(decision, hold) if keeps_charges and is_counted else decision
 
+    def observe(self, catalog: Catalog | None, body: Json, decision: Decision) -> None:
+        """Receive the service's decision of a request or a list."""
+        for request, part in zip(requests_in(body), decision.parts or [decision], strict=False):
+            if part is not None:
+                self.known_keys.observe(catalog, request, part)
+
     def replaces_service(self, catalog: Catalog | None, request: Json) -> bool:
         """Return whether a refund or a reset in this process is enough during an outage."""
         return self._find_local_rules(catalog, request) is not None
@@ -89,6 +97,12 @@ class Fallback:
         self, catalog: Catalog | None, method: str, request: Json, *, is_overload: bool
     ) -> tuple[Decision, list[Charge]]:
         rules = find_rules(catalog, request, self._forced_mode)
+        denial = None if rules.is_shadow else self.known_keys.find_denial(catalog, rules.policy, request)
+        if denial is not None:
+            return denial, []
+        if rules.mode == "local" and self.known_keys.is_raised(request):
+            rules = replace(rules, mode="allow")
+
         uncounted = _decide_uncounted(request, rules, is_overload=is_overload)
         if uncounted is not None:
             return uncounted, []

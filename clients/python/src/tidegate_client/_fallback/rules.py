@@ -42,7 +42,7 @@ def find_rules(catalog: Catalog | None, request: Json, forced_mode: OnFailure | 
         limits = [limit for limit in plan_limits if not limit["soft"]]
 
     policy = catalog["policies"][name]
-    mode = forced_mode or policy.get("onStoreFailure", "allow")
+    mode = forced_mode or policy.get("onStoreFailure", "local")
     return Rules(policy=name, mode=mode, is_shadow=policy.get("shadow", False), limits=limits)
 
 

@@ -2,7 +2,7 @@
 // for: gossip needs peers, and the other shared kinds need Redis.
 
 import type { CoordinationName } from "tidegate";
-import { APPLICATION_DEFAULTS, compilePolicy, optionError } from "tidegate/internal/options";
+import { APPLICATION_TIMEOUT_MS, compilePolicy, optionError } from "tidegate/internal/options";
 import type { Change } from "../change.ts";
 import type { PolicyDefinition } from "../definitions.ts";
 import { type FilePolicy, isFromApplication } from "../file-policies.ts";
@@ -33,10 +33,10 @@ export function compilerFor(node: CompilerOptions): LivePolicyFactory {
     const { region = "" } = file?.published ?? node.configuration;
     const { coordination = node.defaultCoordination } = definition;
     const fields = { name, definition, change, coordination };
-    // The policy of an application has the same defaults in its process and in the service that shows it.
-    const storeDefaults = isFromApplication(file) ? APPLICATION_DEFAULTS : undefined;
+    // The policy of an application has the same timeout in its process and in the service that shows it.
+    const defaultTimeoutMs = isFromApplication(file) ? APPLICATION_TIMEOUT_MS : undefined;
     // Clients follow `onStoreFailure` under every coordination, so that option must not be rejected as useless.
-    const options = { coordination, region, storeDefaults, hasClients: true };
+    const options = { coordination, region, defaultTimeoutMs, hasClients: true };
 
     if (file?.published && coordination === "gossip") {
       // The service is no peer of the application. It shows the policy as "gossip", but its limiter runs it as "local".

@@ -58,7 +58,7 @@ function createExtension(
 }
 
 /**
- * Without Redis, envoyproxy/ratelimit returns an error where Tidegate would fail open. A denial is never replaced by
+ * Without Redis, envoyproxy/ratelimit returns an error, which here replaces "allow". A denial is never replaced by
  * that error, not even one for overload, because after an error Envoy may allow the request.
  */
 function hasStoreFailed({ calls }: AnsweredRequest): boolean {

@@ -49,8 +49,13 @@ interface Row {
   readonly remedy?: string;
 }
 
-/** Envoy calls each pod directly, and Envoy Gateway gives the pod no preStop hook, so a drain needs a delay. */
-const DEFAULT_SETTINGS = { host: "::", drain: { delay: "5s" } };
+const DEFAULT_SETTINGS = {
+  host: "::",
+  // Envoy calls each pod directly, and Envoy Gateway gives the pod no preStop hook, so a drain needs a delay.
+  drain: { delay: "5s" },
+  // Without Redis, envoyproxy/ratelimit counts nothing and returns an error. Our frontend turns "allow" into it.
+  envoy: { fileDefaults: { onStoreFailure: "allow" } },
+};
 
 /** An invalid flag counts as off here. Its own row reports it. */
 const isOn = (name: string) => (read: ReadVariable) => isTrue(read(name));

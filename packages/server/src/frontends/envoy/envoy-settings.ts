@@ -138,7 +138,7 @@ const entries = {
       "[an xDS server that sends limits](envoy-gateway.md#settings), such as Envoy Gateway",
   }),
   fileDefaults: optional(
-    section({ timeout, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: local }"),
+    section({ timeout, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: deny }"),
     {
       description:
         "`timeout`, `onStoreFailure`, `shadow` and `nearLimit` for the policies from `envoy.files` and `envoy.xds`",

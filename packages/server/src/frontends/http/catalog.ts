@@ -3,7 +3,7 @@
 
 import { hash } from "node:crypto";
 import type { Limiter, PolicyOptions } from "tidegate";
-import { writtenLimits } from "tidegate/internal/options";
+import { DEFAULT_ON_STORE_FAILURE, writtenLimits } from "tidegate/internal/options";
 import type { PolicySet } from "tidegate-control";
 import * as v from "valibot";
 import { type Caller, PERMISSIONS } from "../../access/caller.ts";
@@ -110,7 +110,7 @@ function createCatalog(
   return { version, ...content };
 }
 
-/** An option that the policy lacks is undefined in the result, and so absent from its JSON. */
+/** Any other option that the policy lacks is undefined in the result, and so absent from its JSON. */
 function pickClientOptions(policy: PolicyOptions): PolicyOptions {
   const { limits, plans, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
   return {
@@ -120,7 +120,8 @@ function pickClientOptions(policy: PolicyOptions): PolicyOptions {
     nearLimit,
     blockFor,
     idTtl,
-    onStoreFailure,
+    // An older client would take a missing value for "allow".
+    onStoreFailure: onStoreFailure ?? DEFAULT_ON_STORE_FAILURE,
     regions,
   } as PolicyOptions;
 }

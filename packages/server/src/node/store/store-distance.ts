@@ -1,5 +1,5 @@
-// Finds out whether Redis is too far away for the policies. By default, the service waits only 50 ms, and then allows
-// the request. So with a Redis in another region, it would seem healthy and limit nothing.
+// Finds out whether Redis is too far away for the policies. By default, the service waits only 50 ms, and then counts
+// in its own memory. So with a Redis in another region, it would seem healthy, but each node would count alone.
 
 import { compilePolicy, needsStore, suggestTimeoutMs } from "tidegate/internal/options";
 import type { Timers } from "tidegate-control/base";
@@ -34,7 +34,7 @@ export async function checkDistance(
   const policies = tooShort.map(({ name, timeoutMs }) => `${name} (${timeoutMs} ms)`);
   return (
     `Redis is ${roundTripMs} ms away, which is too far for the timeout of ${listFirstNames(policies)}. After a ` +
-    "timeout, onStoreFailure decides, and by default allows the request uncounted. Use a closer Redis, or set " +
+    "timeout, onStoreFailure decides, and by default each node counts alone. Use a closer Redis, or set " +
     `timeout: ${suggestTimeoutMs(roundTripMs)}ms in each policy, and let your callers wait longer than that`
   );
 }

@@ -19,7 +19,14 @@ const XDS = "CONFIG_TYPE=GRPC_XDS_SOTW CONFIG_GRPC_XDS_SERVER_URL=plane:18001";
 /** Variables, and the value that they give the setting at `path`. */
 const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
   // The folder of the rules.
-  { variables: "", path: "envoy", expected: { files: "/srv/runtime_data/current/config" } },
+  {
+    variables: "",
+    path: "envoy",
+    expected: {
+      files: "/srv/runtime_data/current/config",
+      fileDefaults: { onStoreFailure: "allow" },
+    },
+  },
   {
     variables: "RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=a RUNTIME_APPDIRECTORY=b",
     path: "envoy.files",
@@ -58,14 +65,18 @@ const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
   {
     variables: "SHADOW_MODE=True NEAR_LIMIT_RATIO=0.5",
     path: "envoy.fileDefaults",
-    expected: { shadow: true, nearLimit: 0.5 },
+    expected: { shadow: true, nearLimit: 0.5, onStoreFailure: "allow" },
   },
-  { variables: "REDIS_TIMEOUT=200ms", path: "envoy.fileDefaults", expected: { timeout: "200ms" } },
+  {
+    variables: "REDIS_TIMEOUT=200ms",
+    path: "envoy.fileDefaults",
+    expected: { timeout: "200ms", onStoreFailure: "allow" },
+  },
   // A duration of Go: 0 min + 0.5 s + 1.5 ms, rounded to whole milliseconds.
   {
     variables: "REDIS_TIMEOUT=0m.5s1500us",
     path: "envoy.fileDefaults",
-    expected: { timeout: "502ms" },
+    expected: { timeout: "502ms", onStoreFailure: "allow" },
   },
   { variables: "", path: "drain", expected: { delay: "5s" } },
   {
@@ -81,6 +92,7 @@ const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
       "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS=X:Y",
     path: "envoy",
     expected: {
+      fileDefaults: { onStoreFailure: "allow" },
       xds: {
         url: "http://plane:18001",
         nodeId: "default",

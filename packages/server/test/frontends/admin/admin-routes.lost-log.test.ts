@@ -32,12 +32,13 @@ test("while Redis is down, changes stay and new ones are rejected; an empty Redi
   await assert.rejects(node.override({ key: "b", blocked: true }), /503 Nothing was changed/);
   assert.ok(await isBlocked(node, "a"));
   assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: "b" }), {
-    summary: "Allowed: the policy allows requests while the store is unavailable.",
+    summary: 'Allowed: the limit "api" has 100 of 100 left.',
+    freshness: "Counted by this node alone, because the store is unavailable.",
   });
   await eventually(async () =>
     assert.match(
       (await node.status()).degraded[0]!,
-      /^Redis is down since 20.*Z: `api`.* allows? all requests/,
+      /^Redis is down since 20.*Z: `api`.* counted by each node alone/,
     ),
   );
 

@@ -40,9 +40,10 @@ test("thousands of descriptors are denied, even if no rule matches them", async 
 
 test("the policy answers if the store is down", async (context) => {
   const { ask } = await serveEdge(context, { store: "redis://127.0.0.1:1" });
-  // The policy of users fails open, and that of teams denies.
-  assert.equal(await ask("user=ann", refund("team=a")), "OK 3, OK");
-  assert.equal(await ask("user=ann", "team=a"), "OK 3, OVER_LIMIT 0");
+  // The policy of users counts in memory, and that of teams denies.
+  assert.equal(await ask("user=ann", refund("team=a")), "OK 2, OK");
+  assert.equal(await ask("user=ann", "team=a"), "OK, OVER_LIMIT 0");
+  assert.equal(await ask("user=ann"), "OK 1");
 });
 
 test("256 descriptors are decided as one, and a request with more is denied", async (context) => {

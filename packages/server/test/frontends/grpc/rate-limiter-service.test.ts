@@ -225,7 +225,7 @@ test("a store outage is no error; an unexpected failure is INTERNAL without deta
   };
 
   const outage = await failWith(new TidegateError("STORE_UNAVAILABLE", "secret-host refused"));
-  assert.partialDeepStrictEqual(outage, { allowed: true, source: "fail-open" });
+  assert.partialDeepStrictEqual(outage, { allowed: true, source: "fallback" });
 
   await assert.rejects(failWith(new TidegateError("LIMITER_CLOSED", "closed")), {
     code: status.UNAVAILABLE,

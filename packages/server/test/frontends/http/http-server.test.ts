@@ -301,7 +301,7 @@ test("a store outage is no error; an unexpected failure is a 500 without details
 
   const unavailable = await failWith(new TidegateError("STORE_UNAVAILABLE", "secret refused"));
   assert.equal(unavailable.status, 200);
-  assert.partialDeepStrictEqual(unavailable.json, { allowed: true, source: "fail-open" });
+  assert.partialDeepStrictEqual(unavailable.json, { allowed: true, source: "fallback" });
 
   const closed = await failWith(new TidegateError("LIMITER_CLOSED", "closed"));
   assert.equal(closed.status, 503);

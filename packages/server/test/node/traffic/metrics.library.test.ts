@@ -165,7 +165,7 @@ test("the series of a policy begin at 0, also if it is added later", async () =>
       const denials = `rate_limiter_request_total{policy="${name}",allowed="false",source="${source}"}`;
       assert.equal(series.get(denials), 0);
     }
-    assert.equal(series.get(`rate_limiter_degraded_total{policy="${name}",mode="allow"}`), 0);
+    assert.equal(series.get(`rate_limiter_degraded_total{policy="${name}",mode="local"}`), 0);
   }
 });
 

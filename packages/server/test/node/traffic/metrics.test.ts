@@ -222,7 +222,7 @@ test("store failures have a series from the start, only for possible modes", asy
   circuits.expect(SINGLE_REDIS);
   const telemetry = new ServiceTelemetry(
     {
-      api: stored,
+      api: { ...stored, onStoreFailure: "allow" },
       login: { ...stored, onStoreFailure: "deny" },
       search: { ...stored, onStoreFailure: "share" },
       node: LOCAL,

@@ -23,8 +23,6 @@ export interface KeyMetadata {
   readonly merged: MergedCount;
   /** When `inactive` and `merged` have all expired; 0 if there are none. */
   readonly inactiveUntil: number;
-  /** The time of the last charge. Only a node's fallback keeps it, so no store saves it. */
-  readonly chargedAt?: number;
 }
 
 /** The state of one limit, with numbers of its own. */

@@ -255,9 +255,9 @@ export class PolicyEntries {
   #compile(name: string, options: PolicyOptions): CompiledPolicy {
     const { region, clock, shared, warn } = this.#options;
     const coordination = this.coordinationOf(name, options);
-    const storeDefaults = shared?.defaults;
+    const defaultTimeoutMs = shared?.defaultTimeoutMs;
     const validateLimits = needsStore(coordination) ? shared?.validateLimits : undefined;
-    const node = { coordination, region, storeDefaults, validateLimits };
+    const node = { coordination, region, defaultTimeoutMs, validateLimits };
     const compiled = compilePolicy(name, options, node);
 
     // The overrides of setOverride() outlive a new version of their policy.

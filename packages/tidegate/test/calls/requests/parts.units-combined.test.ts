@@ -148,7 +148,7 @@ test("a list is extended although one of its slots was allowed without the store
   const clock = createManualClock();
   const store = createSharedStore(clock, { slots: true });
   const { limiter } = createTestLimiter(
-    { ai: { limits: [streams] } },
+    { ai: { limits: [streams], onStoreFailure: "allow" } },
     { clock, store: wrapStore(store) },
   );
   // The keys lie in different slots. The call for "ann" succeeds, and that for "bob" fails.

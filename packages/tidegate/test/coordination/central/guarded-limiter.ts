@@ -46,7 +46,7 @@ export const POLICIES = {
   deny: { limits, onStoreFailure: "deny" },
   local: { limits, onStoreFailure: "local" },
   share: { limits, onStoreFailure: "share" },
-  opener: { limits: [fixedWindow({ limit: 1_000_000, window: "1h" })] },
+  opener: { limits: [fixedWindow({ limit: 1_000_000, window: "1h" })], onStoreFailure: "allow" },
 } as const satisfies Record<string, PolicyOptions>;
 
 /** The failure policies with an answer of their own. "local" is a share among one node. */

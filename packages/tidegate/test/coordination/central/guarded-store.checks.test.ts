@@ -310,7 +310,7 @@ test("a policy with another timeout has its own circuit", async () => {
   for (let time = 0; time < 5; time += 1) {
     const asked = limiter.check({ policy: "quick", key: "k" });
     await timer.advanceMs(10);
-    assert.equal((await asked).source, "fail-open");
+    assert.equal((await asked).source, "fallback");
   }
   assert.deepEqual(
     changes.map(({ timeoutMs, state }) => ({ timeoutMs, state })),

@@ -11,7 +11,14 @@ import { test } from "vitest";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
-import { allowedBy, brief, createGuardedLimiter, deniedBy, limits } from "./guarded-limiter.ts";
+import {
+  allowedBy,
+  brief,
+  createGuardedLimiter,
+  deniedBy,
+  limits,
+  POLICIES,
+} from "./guarded-limiter.ts";
 
 test("if a shared store does not answer, the failure policy of the limiter's policy does", async () => {
   const clock = createManualClock();
@@ -35,8 +42,8 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
 
   assert.deepEqual(
     await checkWithLostCall("standard"),
-    allowedBy("fail-open", { remaining: 10 }),
-    "the default is allow",
+    allowedBy("fallback", { remaining: 9 }),
+    "the default is local",
   );
   assert.deepEqual(
     await checkWithLostCall("deny"),
@@ -73,9 +80,9 @@ test("an error that is not the store's failure is passed to the caller", async (
 
 test("the timeout is the policy's, 50 ms by default; several policies use the shortest", async () => {
   const policies = {
-    standard: { limits },
-    quick: { limits, timeout: "10ms" },
-    slow: { limits, timeout: 1_000 },
+    standard: POLICIES.allow,
+    quick: { ...POLICIES.allow, timeout: "10ms" },
+    slow: { ...POLICIES.allow, timeout: 1_000 },
   };
   const table = [
     { names: ["standard"], timeoutMs: 50 },

@@ -16,7 +16,7 @@ async function stallStore(stallMs: number, options: Partial<BusyNodesOptions> = 
   await nodes.run(5_000, { requestRate: 100 });
 
   const sources = await nodes.run(stallMs, { storeRate: 0 });
-  assert.ok("fail-open" in sources, "the stall has ended the credit");
+  assert.ok("fallback" in sources, "the stall has ended the credit");
   return nodes;
 }
 

@@ -75,7 +75,7 @@ export function createHybridNodes(
         scheduler: { afterTick: (work) => void setImmediate(work) },
       },
       telemetry: { onWarning() {} },
-      policies: { api: { limits, ...settings } },
+      policies: { api: { limits, onStoreFailure: "allow", ...settings } },
       ...limiterOptions,
     });
   });

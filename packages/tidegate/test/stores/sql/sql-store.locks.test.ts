@@ -109,7 +109,7 @@ test("a batch on a locked key is served in the end, and other keys pass meanwhil
 });
 
 test("a transaction that stays open is an outage for its key, and only the first check waits for it", async (t) => {
-  const { limiter, database, used } = await open(t);
+  const { limiter, database, used } = await open(t, { onStoreFailure: "allow" });
   // Enough for one wait of a second (20 skips) and a skip for each later check, but not for a second wait.
   database.locksLeft = 33;
   database.isStuck = true;
@@ -142,7 +142,7 @@ test("timeouts apply again after a failure", async (t) => {
   assert.ok(store.isContended);
 
   database.isDown = true;
-  assert.equal((await limiter.check(busy)).source, "fail-open");
+  assert.equal((await limiter.check(busy)).source, "fallback");
   assert.ok(!store.isContended);
 });
 

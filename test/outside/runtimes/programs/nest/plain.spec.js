@@ -1,12 +1,11 @@
 // Jest without options cannot load ES modules, so this test needs the CommonJS build.
 
 const { createLimiter, tokenBucket } = require("tidegate");
-const { createClient, localFallback } = require("tidegate-client");
+const { createClient } = require("tidegate-client");
 
 it("decides with the library and with the client", async () => {
   const policies = { api: { limits: [tokenBucket({ capacity: 5, refill: "1/h" })] } };
   const options = {
-    localFallback,
     initialPolicies: policies,
     onServiceFailure: "local",
     telemetry: { onWarning() {} },

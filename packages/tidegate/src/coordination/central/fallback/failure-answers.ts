@@ -21,7 +21,6 @@ import type {
 } from "../../../ports/store.ts";
 import type { InMemory } from "../../../stores/memory/memory-store.ts";
 import { countsInMemory, FallbackCounts } from "./fallback-counts.ts";
-import type { AnsweredAt } from "./stale-counts.ts";
 import { DEFAULT_RETRY_MS, uncountedOutcome } from "./uncounted-outcomes.ts";
 
 /** A command that decides no request, such as a refund, a settlement or a reset. */
@@ -32,13 +31,8 @@ export class FailureAnswers {
   readonly #clock: Clock;
 
   /** @param countNodes returns the number of nodes that have a policy. */
-  constructor(
-    memory: InMemory,
-    clock: Clock,
-    countNodes: (policy: Policy) => number,
-    answeredAt: AnsweredAt = () => Number.NEGATIVE_INFINITY,
-  ) {
-    this.#counts = new FallbackCounts(memory, countNodes, answeredAt);
+  constructor(memory: InMemory, clock: Clock, countNodes: (policy: Policy) => number) {
+    this.#counts = new FallbackCounts(memory, countNodes);
     this.#clock = clock;
   }
 
@@ -57,10 +51,10 @@ export class FailureAnswers {
     if (!isAnyCounted) return uncountedOutcome(fixedAnswers, now);
 
     const isAlreadyDenied = fixedAnswers.some((answer) => answer?.allowed === false);
-    if (!isAlreadyDenied) return markReceipts(this.#counts.take(take, fixedAnswers));
+    if (!isAlreadyDenied) return markReceipts(this.#counts.run(take, fixedAnswers));
 
     // A denied take charges nothing, unless its caller wants denials to count too.
-    if (take.chargeDenied) this.#counts.take(take, fixedAnswers);
+    if (take.chargeDenied) this.#counts.run(take, fixedAnswers);
     return uncountedOutcome(fixedAnswers, now);
   }
 

@@ -1,8 +1,7 @@
 // The counts that a node keeps in its own memory while the shared store is down. A policy whose `onStoreFailure` is
 // "local" applies its whole limit to them. With "share", it applies the limit divided by the number of nodes.
 //
-// A *part* is a cost for one policy and key. lifted-blocks.ts explains why a block in memory may be *lifted*, and
-// stale-counts.ts when a count is *stale*.
+// A *part* is a cost for one policy and key. lifted-blocks.ts explains why a block in memory may be *lifted*.
 
 import { combineDecisions } from "../../../decisions/combine.ts";
 import { type Decision, withCrossed, withoutStoreFields } from "../../../decisions/decision.ts";
@@ -10,10 +9,9 @@ import type { Policy } from "../../../policy/policy.ts";
 import { hasFallback } from "../../../policy/policy-options.ts";
 import { shareOfPolicy } from "../../../policy/shares/node-share.ts";
 import { nameOfKey, partsOf } from "../../../ports/parts.ts";
-import type { Command, Operation, Outcome, Part, TakeCommand } from "../../../ports/store.ts";
+import type { Command, Operation, Outcome, Part } from "../../../ports/store.ts";
 import type { InMemory } from "../../../stores/memory/memory-store.ts";
 import { isLifted, liftBlock, withoutBlock } from "./lifted-blocks.ts";
-import { type AnsweredAt, dropIfStale, recordCharge } from "./stale-counts.ts";
 
 export function countsInMemory({ onStoreFailure }: Policy): boolean {
   return hasFallback(onStoreFailure);
@@ -22,34 +20,17 @@ export function countsInMemory({ onStoreFailure }: Policy): boolean {
 export class FallbackCounts {
   readonly #memory: InMemory;
   readonly #countNodes: (policy: Policy) => number;
-  readonly #answeredAt: AnsweredAt;
 
-  constructor(memory: InMemory, countNodes: (policy: Policy) => number, answeredAt: AnsweredAt) {
+  constructor(memory: InMemory, countNodes: (policy: Policy) => number) {
     this.#memory = memory;
     this.#countNodes = countNodes;
-    this.#answeredAt = answeredAt;
   }
 
   /** The part's policy must count in memory. */
   decide(operation: Operation, part: Part): Decision {
-    dropIfStale(this.#memory, part, this.#answeredAt);
-
     const localPart = this.#withLocalLimits(part, isLifted(this.#memory, part));
     const decision = this.#memory[operation](localPart);
-    if (operation === "check" && decision.allowed) recordCharge(this.#memory, part);
     return this.#toFallbackDecision(part.policy, decision);
-  }
-
-  /** Like decide(), for several parts. See run() for `uncountedDecisions`. */
-  take(take: TakeCommand, uncountedDecisions: Outcome["decisions"]): Outcome {
-    const counted = take.parts.filter(({ policy }) => countsInMemory(policy));
-    for (const part of counted) dropIfStale(this.#memory, part, this.#answeredAt);
-
-    const outcome = this.run(take, uncountedDecisions);
-    if (outcome.done || take.chargeDenied) {
-      for (const part of counted) recordCharge(this.#memory, part);
-    }
-    return outcome;
   }
 
   /**
@@ -59,10 +40,6 @@ export class FallbackCounts {
   run(command: Command, uncountedDecisions: Outcome["decisions"] = []): Outcome {
     const parts = partsOf(command);
     const outcome = this.#memory.run(this.#toLocalCommand(command));
-    if (command.kind === "settle" && outcome.done) {
-      // A settlement may be the only charge, as after an estimate of 0.
-      for (const part of parts) recordCharge(this.#memory, { ...part, cost: part.used ?? 0 });
-    }
 
     // Memory has answered for a subset of the parts. Put its answers back among the others.
     const decisions: Decision[] = [];

@@ -1,8 +1,8 @@
 // During an outage of the shared store, a node counts in its own memory, and a policy with `blockFor` may block a key
 // there. Once the store is back and allows that key, the block in memory is lifted.
 //
-// The count in memory stays for a while, as stale-counts.ts explains. So in the next outage, that count may still deny
-// the key. It must not start a second block for the same excess, and so the key is marked.
+// The count in memory outlasts its outage, so in the next one it may still deny the key. It must not start a second
+// block for the same excess, and so the key is marked.
 
 import { metadataOf } from "../../../algorithms/state/metadata.ts";
 import { memoize } from "../../../platform/memoize.ts";

@@ -297,10 +297,6 @@ export class KeyTable {
     }
   }
 
-  setChargedAt(slot: number, chargedAt: number): void {
-    this.#setMetadata(slot, { ...this.#metadataAt(slot), chargedAt });
-  }
-
   /** Updates the memory usage after a caller has changed the key's log or permits through its state. */
   recountBytes(slot: number): void {
     this.#extras.recountBytes(slot);

@@ -87,9 +87,9 @@ export class SlotExtras {
   }
 }
 
-/** Whether metadata has no block, no counts of earlier limits and no time of a charge. */
-function isChoiceOnly({ blockUs, inactiveUntil, chargedAt }: KeyMetadata): boolean {
-  return blockUs === 0 && inactiveUntil === 0 && chargedAt === undefined;
+/** Whether metadata has no block and no counts of earlier limits. */
+function isChoiceOnly({ blockUs, inactiveUntil }: KeyMetadata): boolean {
+  return blockUs === 0 && inactiveUntil === 0;
 }
 
 function isEmpty(metadata: KeyMetadata): boolean {

@@ -20,7 +20,7 @@ const policies = {
     limits: [fixedWindow({ limit: IN_MEMORY_LIMIT, window: "1h" })],
     coordination: "local",
   },
-  hybrid: { limits, coordination: "hybrid", timeout: 50 },
+  hybrid: { ...POLICIES.allow, coordination: "hybrid", timeout: 50 },
 } as const;
 
 // `denial` is the answer after the limit in memory has been used up, with its HTTP status.

@@ -46,7 +46,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     connect();
     await timer.advanceMs(TIMEOUT_MS);
 
-    assert.equal((await firstCheck).source, "fail-open");
+    assert.equal((await firstCheck).source, "fallback");
     store.set("up");
     await limiter.close();
   });
@@ -75,7 +75,7 @@ test("trap 24: a first connection that fails opens the circuit at once, with the
   fail(new TidegateError("STORE_UNAVAILABLE", "WRONGPASS"));
   store.lose();
 
-  assert.equal((await firstCheck).source, "fail-open");
+  assert.equal((await firstCheck).source, "fallback");
   assert.deepEqual(
     changes.map(({ state, reason }) => ({ state, reason })),
     [{ state: "open", reason: "WRONGPASS" }],

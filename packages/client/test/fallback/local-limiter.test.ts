@@ -1,4 +1,4 @@
-// While the service is unreachable, a client with `localFallback` counts in its own memory. With the onStoreFailure
+// While the service is unreachable, a client counts in its own memory. With the onStoreFailure
 // "local" it has the whole limit, and with "share" the limit divided by `expectedClients`. Both policies here allow 4
 // units. Such a decision has the source "fallback", whereas the source "local" means that the service has decided.
 
@@ -15,7 +15,7 @@ import {
   SHARED,
   serve,
   socketPath,
-} from "./support.ts";
+} from "../support.ts";
 
 test("local has the whole limit, refunds and resets, and its block ends when the service allows the key", async (t) => {
   const api = { limits: POLICIES.api.limits, onStoreFailure: "local", blockFor: "365d" } as const;
@@ -72,6 +72,29 @@ test("a count of an earlier outage ends 15 minutes after its last charge", async
   network.isDown = true;
   assert.equal(await decideAfter(0), "fallback allows");
   assert.equal(await decideAfter(1), "fallback denies");
+});
+
+test("a stale count ends, but the permits of its key stay taken", async (t) => {
+  const limits = [
+    { algorithm: "fixed-window", limit: 1, window: "36500d", name: "quota" },
+    { algorithm: "concurrency", limit: 1, ttl: "1h", name: "running" },
+  ] as const;
+  const { url } = await serve(t, { policies: { api: { limits } } });
+  const network = createNetwork();
+  vi.useFakeTimers({ toFake: ["Date"] });
+  const client = connect(t, { url, fetch: network.fetch });
+  await client.ping();
+
+  network.isDown = true;
+  const reservation = await client.reserve(API, { ttl: "1h" });
+  vi.setSystemTime(Date.now() + 20 * 60_000);
+  network.isDown = false;
+  await client.check({ ...API, key: "another" });
+
+  network.isDown = true;
+  assert.partialDeepStrictEqual(await client.check(API), { allowed: false, limitName: "running" });
+  await client.settle(reservation);
+  assert.equal(await decide(client), "fallback allows");
 });
 
 test("share allows a large cost, starts no block, and leaves resets to the service", async (t) => {

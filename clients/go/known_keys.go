@@ -1,0 +1,211 @@
+package tidegate
+
+// This file remembers the service's last decisions, so that an outage continues from them. clients/README.md has the
+// rules.
+
+import (
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"sync"
+	"time"
+
+	"tidegate/internal/limit"
+	"tidegate/internal/recent"
+)
+
+const (
+	maxDenials    = 40_000
+	maxRaisedKeys = 200_000
+
+	blockedName = "blocked" // the LimitName of a blocked key, whose Limit is 0
+	// The service may take a longer block for a Unix time. A check then shows its true length.
+	maxPlainBlock = 365 * 24 * time.Hour
+)
+
+// knownKeys stores keys as hashes, because they may be long. It is safe for concurrent use.
+type knownKeys struct {
+	seed maphash.Seed
+
+	mu sync.Mutex
+	// A denial holds until its time to retry, so that a blocked or exhausted key does not start with a whole limit.
+	denials recent.Map[uint64, knownDenial]
+	// These keys had a higher limit than the catalog's, from an override or a grant. Counting them by the catalog would
+	// deny a customer within its own limit.
+	raised recent.Map[uint64, struct{}]
+}
+
+type knownDenial struct {
+	limitName        string
+	limit, remaining int64
+	since            time.Time
+	wait             time.Duration // Never if the key is blocked for good
+
+	cost           Cost
+	choice         uint64
+	catalogVersion string
+}
+
+func (d knownDenial) isBlock() bool { return d.limit == 0 && d.limitName == blockedName }
+
+func (d knownDenial) waitLeft() time.Duration {
+	if d.wait == Never {
+		return Never
+	}
+	return d.wait - time.Since(d.since)
+}
+
+func newKnownKeys() *knownKeys {
+	known := &knownKeys{seed: maphash.MakeSeed()}
+	known.denials.Size, known.raised.Size = maxDenials, maxRaisedKeys
+	return known
+}
+
+// observe receives the service's decision of a request or a list.
+func (k *knownKeys) observe(policies *catalog, requests []Request, whole *Decision) {
+	parts := whole.Parts
+	if len(parts) == 0 {
+		parts = []*Decision{whole}
+	}
+	if policies == nil || len(parts) != len(requests) {
+		return
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for i, part := range parts {
+		if part != nil && isCounted(part) {
+			k.observeDenialLocked(policies, requests[i], part)
+			k.observeLimitLocked(policies, requests[i], part)
+		}
+	}
+}
+
+func (k *knownKeys) observeDenialLocked(policies *catalog, request Request, decision *Decision) {
+	if decision.Allowed {
+		k.denials.Delete(k.hashKey(request))
+		return
+	}
+
+	denial := knownDenial{
+		limitName:      decision.LimitName,
+		limit:          decision.Limit,
+		remaining:      decision.Remaining,
+		since:          time.Now(),
+		wait:           decision.RetryAfter,
+		cost:           request.Cost,
+		choice:         k.hashChoice(request),
+		catalogVersion: policies.Version,
+	}
+	// Held units may come back at any time, and a cost above the limit shows nothing about the key's count.
+	if denial.isBlock() || (!decision.OnlyHeld && denial.wait != Never) {
+		k.denials.Set(k.hashKey(request), denial)
+	}
+}
+
+func (k *knownKeys) observeLimitLocked(policies *catalog, request Request, decision *Decision) {
+	if request.Limits != nil {
+		return
+	}
+
+	// A limit with a new name replaces all common ones, so it is compared with each.
+	common := policies.Limits[decision.Policy][request.Plan]
+	if i := slices.IndexFunc(common, func(l limit.Spec) bool { return l.Name == decision.LimitName }); i >= 0 {
+		common = common[i : i+1]
+	}
+
+	if slices.ContainsFunc(common, func(l limit.Spec) bool { return decision.Limit > l.Limit }) {
+		k.raised.Set(k.hashKey(request), struct{}{})
+	} else {
+		k.raised.Delete(k.hashKey(request))
+	}
+}
+
+// block remembers a block that this client has made, unless a longer one is known.
+func (k *knownKeys) block(request Request, length time.Duration) {
+	if length <= 0 || length > maxPlainBlock {
+		return
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key := k.hashKey(request)
+	if known, ok := k.denials.Get(key); !ok || !known.isBlock() || known.waitLeft() < length {
+		k.denials.Set(key, knownDenial{limitName: blockedName, since: time.Now(), wait: length})
+	}
+}
+
+// dropDenial drops the denial of a key, even if it is a block.
+func (k *knownKeys) dropDenial(request Request) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.denials.Delete(k.hashKey(request))
+}
+
+// dropUnlessBlocked is for a change that makes room under a limit, but ends no block, such as a refund.
+func (k *knownKeys) dropUnlessBlocked(request Request) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key := k.hashKey(request)
+	if known, ok := k.denials.Get(key); ok && !known.isBlock() {
+		k.denials.Delete(key)
+	}
+}
+
+// findDenial returns the denial that still holds for a request. A block covers every request of its key. Another
+// denial needs the same limits, and no smaller cost.
+func (k *knownKeys) findDenial(policies *catalog, request Request) (_ Decision, holds bool) {
+	k.mu.Lock()
+	known, ok := k.denials.Get(k.hashKey(request))
+	k.mu.Unlock()
+
+	wait := known.waitLeft()
+	if !ok || policies == nil || wait <= 0 {
+		return Decision{}, false
+	}
+	hasSameLimits := known.catalogVersion == policies.Version && known.choice == k.hashChoice(request)
+	if !known.isBlock() && !(hasSameLimits && isAtLeast(request.Cost, known.cost)) {
+		return Decision{}, false
+	}
+
+	decision := unlimited(policies.policyFor(request), request.Key, "cache")
+	decision = decision.underLimit(known.limitName, known.limit, known.remaining).deniedFor(wait)
+	if wait == Never {
+		decision.Denial.Detail = "Your requests are blocked. Retrying will not help."
+	}
+	return decision, true
+}
+
+// isRaised reports whether the key had a higher limit than the catalog's in its last decision.
+func (k *knownKeys) isRaised(request Request) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	_, ok := k.raised.Get(k.hashKey(request))
+	return ok && request.Limits == nil
+}
+
+func (k *knownKeys) hashKey(request Request) uint64 {
+	return maphash.Comparable(k.seed, [2]string{request.Policy, request.Key})
+}
+
+// hashChoice relies on fmt, which prints the keys of a map in order.
+func (k *knownKeys) hashChoice(request Request) uint64 {
+	return maphash.Comparable(k.seed, [2]string{request.Plan, fmt.Sprint(request.Limits)})
+}
+
+// isCounted reports whether the numbers of a decision come from a count or an override.
+func isCounted(decision *Decision) bool {
+	return !slices.Contains([]string{"fail-open", "fail-closed", "overload"}, decision.Source)
+}
+
+// isAtLeast reports whether a cost has the same form as another, and no smaller amount.
+func isAtLeast(cost, other Cost) bool {
+	_, isByUnit := cost.(ByUnit)
+	otherByUnit, isOtherByUnit := other.(ByUnit)
+	for unit, amount := range otherByUnit {
+		if amountOf(cost, unit) < amount {
+			return false
+		}
+	}
+	return isByUnit == isOtherByUnit && amountOf(cost, noUnit) >= amountOf(other, noUnit)
+}

@@ -1,0 +1,155 @@
+"""Remembers the service's last decisions, so that an outage continues from them. clients/README.md has the rules.
+
+- A denial holds until its time to retry, so that a blocked or exhausted key does not start again with a whole limit.
+- A key is *raised* if its limit was higher than the catalog's, from an override or a grant. Counting it by the catalog
+  would deny a customer within its own limit.
+"""
+
+import copy
+import math
+import threading
+import time
+from collections import OrderedDict
+from dataclasses import dataclass, replace
+from typing import TypeVar
+
+from .._catalog import NO_PLAN, Catalog
+from .._requests import Cost, Json, cost_of
+from .._results import Decision
+from .decisions import deny_blocked, deny_for, unlimited
+
+MAX_DENIALS = 20_000
+MAX_RAISED_KEYS = 100_000
+BLOCKED = "blocked"
+"""The `limit_name` of a blocked key, whose `limit` is 0."""
+UNCOUNTED_SOURCES = "fail-open", "fail-closed", "overload"
+
+Value = TypeVar("Value")
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class _Denial:
+    limit_name: str = BLOCKED
+    limit: int = 0
+    remaining: int = 0
+    ends_at: float
+    """On the monotonic clock. Infinite if the key is blocked for good."""
+    cost: Cost = 0
+    choice: int = 0
+    catalog_version: str = ""
+
+    @property
+    def is_block(self) -> bool:
+        return self.limit == 0 and self.limit_name == BLOCKED
+
+    def covers(self, catalog: Catalog, request: Json) -> bool:
+        """A block covers every request of its key. Another denial needs the same limits, and no smaller cost."""
+        has_same_limits = self.catalog_version == catalog["version"] and self.choice == _hash_choice(request)
+        return self.is_block or (has_same_limits and _is_at_least(cost_of(request), self.cost))
+
+
+class KnownKeys:
+    """Keys are stored as hashes, because they may be long. Any thread may use it."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._denials: OrderedDict[int, _Denial] = OrderedDict()
+        self._raised: OrderedDict[int, bool] = OrderedDict()
+
+    def observe(self, catalog: Catalog | None, request: Json, decision: Decision) -> None:
+        """Receive the service's decision of one request."""
+        if not catalog or decision.source in UNCOUNTED_SOURCES:
+            return
+
+        key = _hash_key(request)
+        with self._lock:
+            if decision.allowed:
+                self._denials.pop(key, None)
+            elif denial := _to_lasting_denial(catalog, request, decision):
+                _set_newest(self._denials, key, denial, MAX_DENIALS)
+
+            if "limits" in request:
+                return
+            if _shows_raised_limit(catalog, request, decision):
+                _set_newest(self._raised, key, True, MAX_RAISED_KEYS)
+            else:
+                self._raised.pop(key, None)
+
+    def block(self, request: Json, seconds: float) -> None:
+        """Remember a block that this client has made, unless a longer one is known."""
+        key = _hash_key(request)
+        ends_at = time.monotonic() + seconds
+        with self._lock:
+            known = self._denials.get(key)
+            if not (known and known.is_block and known.ends_at > ends_at):
+                _set_newest(self._denials, key, _Denial(ends_at=ends_at), MAX_DENIALS)
+
+    def drop_denial(self, request: Json, *, ends_block: bool) -> None:
+        """Drop the denial of a key that this client has changed, as by a refund."""
+        key = _hash_key(request)
+        with self._lock:
+            known = self._denials.get(key)
+            if known and (ends_block or not known.is_block):
+                del self._denials[key]
+
+    def find_denial(self, catalog: Catalog | None, policy: str, request: Json) -> Decision | None:
+        """Return the denial that still holds for a request."""
+        known = self._denials.get(_hash_key(request))
+        if not catalog or known is None or not known.covers(catalog, request):
+            return None
+
+        wait = known.ends_at - time.monotonic()
+        if wait <= 0:
+            return None
+
+        decision = unlimited(policy, request["key"], "cache")
+        decision = replace(decision, limit_name=known.limit_name, limit=known.limit, remaining=known.remaining)
+        return deny_blocked(decision) if wait == math.inf else deny_for(decision, wait)
+
+    def is_raised(self, request: Json) -> bool:
+        """Return whether the key had a higher limit than the catalog's in its last decision."""
+        return "limits" not in request and _hash_key(request) in self._raised
+
+
+def _to_lasting_denial(catalog: Catalog, request: Json, decision: Decision) -> _Denial | None:
+    wait = math.inf if decision.retry_after is None else decision.retry_after
+    denial = _Denial(
+        limit_name=decision.limit_name,
+        limit=decision.limit,
+        remaining=decision.remaining,
+        ends_at=time.monotonic() + wait,
+        cost=copy.copy(cost_of(request)),
+        choice=_hash_choice(request),
+        catalog_version=catalog["version"],
+    )
+    # Held units may come back at any time, and a cost above the limit shows nothing about the key's count.
+    is_lasting = denial.is_block or (not decision.only_held and wait < math.inf)
+    return denial if is_lasting else None
+
+
+def _shows_raised_limit(catalog: Catalog, request: Json, decision: Decision) -> bool:
+    common = catalog["limits"].get(decision.policy, {}).get(request.get("plan", NO_PLAN), [])
+    # A limit with a new name replaces all common ones, so it is compared with each.
+    namesakes = [limit for limit in common if limit["name"] == decision.limit_name]
+    return any(decision.limit > limit["limit"] for limit in namesakes or common)
+
+
+def _is_at_least(cost: Cost, other: Cost) -> bool:
+    if isinstance(cost, dict):
+        return isinstance(other, dict) and all(cost.get(unit, 0) >= amount for unit, amount in other.items())
+    return not isinstance(other, dict) and cost >= other
+
+
+def _hash_key(request: Json) -> int:
+    return hash((request["policy"], request["key"]))
+
+
+def _hash_choice(request: Json) -> int:
+    return hash((request.get("plan"), repr(request.get("limits"))))
+
+
+def _set_newest(table: OrderedDict[int, Value], key: int, value: Value, max_size: int) -> None:
+    table[key] = value
+    table.move_to_end(key)
+    if len(table) > max_size:
+        table.popitem(last=False)

@@ -1,0 +1,13 @@
+// The names under which the client remembers facts about a request. A long name is replaced by its hash.
+
+import type { CheckRequest } from "tidegate";
+import { countedKey } from "tidegate/internal/options";
+
+export function nameOfKey({ policy = "", key }: CheckRequest): string {
+  return countedKey(JSON.stringify([policy, key]));
+}
+
+/** Names the plan or the limits that a request has chosen. */
+export function nameOfChoice({ plan, limits }: CheckRequest): string {
+  return countedKey(JSON.stringify([plan, limits]));
+}
