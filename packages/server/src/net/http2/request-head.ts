@@ -29,6 +29,19 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   n: 0.000_001,
 };
 
+/**
+ * An interceptor may add a header that the call already has. Node keeps the first token, and joins other values with
+ * commas. This lets the last value count instead. `rawHeaders` has each name followed by its value.
+ */
+export function keepLastValues(headers: IncomingHttpHeaders, rawHeaders: readonly string[]): void {
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at];
+    if (name === "authorization" || name === "grpc-timeout" || name === "grpc-encoding") {
+      headers[name] = rawHeaders[at + 1];
+    }
+  }
+}
+
 export function isGrpc(headers: IncomingHttpHeaders): boolean {
   return headers[":method"] === "POST" && GRPC_CONTENT_TYPE.test(headers["content-type"] ?? "");
 }
