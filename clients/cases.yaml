@@ -858,9 +858,29 @@ cases:
     - serve: { policy: misspelt }
     - { get: {}, times: 7, expect: { status: 500 } }
 
-  only trusted proxies choose the address:
+  by default, the caller is the last public address:
     - open: {}
     - serve: { policy: many }
+    - keys:
+        "203.0.113.9, 192.0.2.1": 192.0.2.1
+        "192.0.2.1, 10.0.0.1, 172.31.0.1, 192.168.0.1:80, 169.254.0.1, 127.0.0.2": 192.0.2.1
+        "192.0.2.1, ::1, fd00::1, fe80::1, ::ffff:10.0.0.1": 192.0.2.1
+        "192.0.2.1, 172.32.0.1": 172.32.0.1
+        "192.0.2.1, 100.64.0.1": 100.64.0.1
+        "192.0.2.1, 2002:a00:1::1": 10.0.0.1 # a tunnel is no proxy
+        "10.0.0.2, 10.0.0.1": 10.0.0.2
+        "192.0.2.1, unknown, 10.0.0.1": 10.0.0.1
+        "192.0.2.1, unknown": 127.0.0.1
+        "": 127.0.0.1
+    - serve: { policy: many, trustProxy: [0.0.0.0/0] }
+    - keys: { "203.0.113.9, 192.0.2.1, 10.0.0.1": 192.0.2.1 }
+    - serve: { policy: api, cost: 3 }
+    - { get: {}, expect: { status: 429 } }
+    - { warnings: {}, expect: { count: 0 } }
+
+  only trusted proxies choose the address:
+    - open: {}
+    - serve: { policy: many, trustProxy: 0 }
     - keys: { 192.0.2.1: 127.0.0.1 }
     - serve: { policy: many, trustProxy: 2 }
     - keys: { "203.0.113.9, 192.0.2.1,10.0.0.1": 192.0.2.1, 192.0.2.2: 192.0.2.2, "": 127.0.0.1 }

@@ -26,7 +26,8 @@ type Guard[R any] struct {
 	// TrustProxy is the number of proxies that append to X-Forwarded-For. Set it only if every request passes all
 	// of them.
 	TrustProxy int
-	// TrustedProxies are the IP ranges of those proxies. Set either this or TrustProxy.
+	// TrustedProxies are the IP ranges of those proxies. Set either this or TrustProxy. Without both, every
+	// loopback or private address is a proxy. To trust nobody, set it to an empty slice that is not nil.
 	TrustedProxies []netip.Prefix
 	IPv6Prefix     int // the length of the prefix that counts as one client; default 64
 	// Denied is only for [Client.Middleware]. It answers a denial in place of the default answer. The headers are

@@ -48,7 +48,12 @@ func TestAnUntrustedProxyCausesOneWarning(t *testing.T) {
 		wantWarnings int
 	}{
 		{
+			name:         "a private proxy is trusted by default",
+			forwardedFor: "192.0.2.1",
+		},
+		{
 			name:         "no proxy is trusted",
+			options:      tidegate.MiddlewareOptions{TrustedProxies: []netip.Prefix{}},
 			forwardedFor: "192.0.2.1",
 			wantWarnings: 1,
 		},
@@ -75,6 +80,7 @@ func TestAnUntrustedProxyCausesOneWarning(t *testing.T) {
 		},
 		{
 			name:         "an outer middleware has taken the peer from the header",
+			options:      tidegate.MiddlewareOptions{TrustedProxies: []netip.Prefix{}},
 			forwardedFor: "192.0.2.1, 10.0.0.1",
 		},
 		{
@@ -90,6 +96,25 @@ func TestAnUntrustedProxyCausesOneWarning(t *testing.T) {
 
 			assert.Equal(t, "warnings", strings.Count(log, "not come from a trusted proxy"), test.wantWarnings)
 		})
+	}
+}
+
+func TestTheHeaderOfAPublicPeerIsIgnored(t *testing.T) {
+	client := testservice.Start(t).Client
+	for _, ranges := range [][]netip.Prefix{nil, ipRange("0.0.0.0/0")} {
+		var key string
+		limit := client.Middleware(tidegate.MiddlewareOptions{Policy: "llm", TrustedProxies: ranges})
+		handler := limit(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			decision, _ := tidegate.FromContext(r.Context())
+			key = decision.Key
+		}))
+		request := httptest.NewRequest(http.MethodGet, "/", nil)
+		request.RemoteAddr = "198.51.100.1:4711"
+		request.Header.Set("X-Forwarded-For", "192.0.2.1")
+
+		handler.ServeHTTP(httptest.NewRecorder(), request)
+
+		assert.Equal(t, "key", key, "198.51.100.1")
 	}
 }
 

@@ -24,7 +24,6 @@ const limiter = createLimiter({
 });
 
 const app = express();
-// Behind one reverse proxy: app.set("trust proxy", 1);
 
 app.use(
   rateLimit({

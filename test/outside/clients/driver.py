@@ -181,7 +181,7 @@ class Driver(logging.Handler):
     async def do_release(self):
         self.released.set()
 
-    async def do_serve(self, trustProxy=0, ipv6Prefix=64, inner=None, plan=None, **options):
+    async def do_serve(self, trustProxy=None, ipv6Prefix=64, inner=None, plan=None, **options):
         """Serves a limited application: / answers with the counted key, /fail raises, and /hold streams."""
         self.released = threading.Event()
         self.inner = [{"policy": inner}] if inner else []

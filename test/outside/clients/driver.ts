@@ -130,8 +130,10 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   warnings: async () => ({ count: warnings }),
 
   /** Serves a limited application: / answers with the counted key, /fail throws, and /hold streams until `release`. */
-  async serve({ trustProxy = 0, inner, plan, ...options }) {
-    const app = express().set("env", "test").set("trust proxy", trustProxy);
+  async serve({ trustProxy = false, inner, plan, ...options }) {
+    // Express rejects a range of all addresses, and has `true` for it.
+    const setting = String(trustProxy) === "0.0.0.0/0" || trustProxy;
+    const app = express().set("env", "test").set("trust proxy", setting);
     app.use(rateLimit({ limiter: client, plan: plan && (() => plan), ...options }));
     if (inner) app.use(rateLimit({ limiter: client, policy: inner }));
 

@@ -77,18 +77,30 @@ class Callers(unittest.TestCase):
     def test_an_untrusted_proxy_causes_one_warning(self):
         for options, forwarded_for, warning_count in (
             # The header comes from a peer that is not trusted.
-            ({}, "192.0.2.1", 1),
+            ({"trust_proxy": 0}, "192.0.2.1", 1),
             ({"trust_proxy": ["172.16.0.0/12"]}, "192.0.2.1", 1),
-            # The peer is trusted, by its range or by the number of proxies.
+            # The peer is trusted: as a private address, by its range, or by the number of proxies.
+            ({}, "192.0.2.3", 0),
             ({"trust_proxy": ["10.0.0.0/8"]}, "192.0.2.1", 0),
             ({"trust_proxy": 1}, "192.0.2.2", 0),
             # The header does not matter: the key is another, it ends with the peer itself, or it is absent.
             ({"key": lambda _: uuid4()}, "192.0.2.1", 0),
-            ({}, "192.0.2.1, {peer}:443", 0),
+            ({"trust_proxy": 0}, "192.0.2.1, {peer}:443", 0),
             ({}, "", 0),
         ):
             limit = {"policy": "llm", **options}
             self.assert_warnings("not come from a trusted proxy", warning_count, limit, limit, forwarded_for)
+
+    def test_the_header_of_a_public_peer_is_ignored(self):
+        peers = (f"198.51.100.{number}" for number in range(1, 255))
+        for build in FRAMEWORKS:
+            for options in {}, {"trust_proxy": ["0.0.0.0/0"]}:
+                with self.subTest(build.__name__, **options), self.assertLogs("tidegate_client"):
+                    send = build({"policy": "api", **options}, SKIPPED, next(peers))
+
+                    statuses = [send({"X-Forwarded-For": f"192.0.2.{number}"}).status_code for number in range(101, 111)]
+
+                    self.assertEqual((statuses[0], statuses[-1]), (200, 429))
 
     def test_a_request_that_counts_twice_causes_one_warning(self):
         for inner, warning_count in (

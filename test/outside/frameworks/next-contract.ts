@@ -35,7 +35,6 @@ testMiddleware({
   name: "Next.js",
   losesHeadersOfErrors: true,
   proxySetting: /trustProxy: 1/,
-  countsProxies: true,
   hidesAddress: true,
   serve: (options) => serve(createHandler(withRateLimit, { ...options, trustProxy: 1 })),
 });

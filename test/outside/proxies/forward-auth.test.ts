@@ -275,7 +275,7 @@ test("nginx counts by route with the lines of the page", async (context) => {
 });
 
 test("Traefik behind a load balancer sends the address of the client", async (context) => {
-  const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: ip, trustedHops: 1"));
+  const tidegate = await startTidegate(context, YAML);
   const url = await startProxy(context, "Traefik", tidegate.port, (file) =>
     file
       .replace("trustForwardHeader: false", "trustForwardHeader: true")
@@ -288,6 +288,22 @@ test("Traefik behind a load balancer sends the address of the client", async (co
   assert.match(text, /"remaining":2/);
 });
 
+for (const name of ["nginx", "HAProxy"]) {
+  test(`${name} behind a load balancer counts each visitor, who cannot choose an address`, async (context) => {
+    const { url } = await startUnused(context, name, YAML);
+    const statusVia = async (hops: string) =>
+      (await fetch(url, { headers: { "X-Forwarded-For": hops } })).status;
+
+    const statuses = [];
+    for (const forged of ["", "203.0.113.1,", "10.0.0.1,", "203.0.113.2,".repeat(600)]) {
+      statuses.push(await statusVia(`${forged}192.0.2.1`));
+    }
+
+    assert.deepEqual(statuses, [200, 200, 200, 429]);
+    assert.equal(await statusVia("192.0.2.2"), 200);
+  });
+}
+
 /** The limit is used up. Checks the denial that a program gets, and the one for a browser. */
 async function assertDenials(url: string, name: string) {
   const denied = await fetch(url, {
@@ -295,7 +311,7 @@ async function assertDenials(url: string, name: string) {
     body: "text",
     headers: { "X-Forwarded-For": "192.0.2.1" },
   });
-  assert.equal(denied.status, 429, "a client cannot choose its address");
+  assert.equal(denied.status, 429, "with trustedHops: 0, a client cannot choose its address");
   assert.equal(denied.headers.get("cache-control"), "no-store");
   // The next unit comes within an hour, 3,600 s.
   assert.match(denied.headers.get("retry-after")!, /^3\d{3}$/);
@@ -356,6 +372,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     ]);
     assert.equal(stdout, "200\n200\n200\n429\n");
 
+    await tidegate.reload(YAML.replace("key: ip", "key: ip, trustedHops: 0"));
     await assertDenials(url, name);
     await assertPlanCannotBeForged(url, tidegate.reload);
 

@@ -354,11 +354,13 @@ row("`validate`", async (t) => {
   const codes: string[] = [];
   const onWarning = ({ code }: { code: string }) => void codes.push(code);
   vi.spyOn(console, "error").mockImplementation(onWarning);
-  const untrusting = (middleware: RequestHandler) =>
-    express().set("trust proxy", false).use(middleware);
   const ours = rateLimit({ limiter: limiterOf([twoAMinute]), policy: "api", onWarning });
-  for (const middleware of [expressRateLimit(TWO_A_MINUTE), ours]) {
-    const get = await serve(t, untrusting(middleware));
+  // Each trusts nobody.
+  for (const app of [
+    express().use(expressRateLimit(TWO_A_MINUTE)),
+    express().set("trust proxy", 0).use(ours),
+  ]) {
+    const get = await serve(t, app);
     await get();
   }
   assert.deepEqual(codes, ["ERR_ERL_UNEXPECTED_X_FORWARDED_FOR", "TIDEGATE_FORWARDED_FOR_IGNORED"]);

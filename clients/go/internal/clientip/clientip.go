@@ -16,16 +16,27 @@ type Peer struct {
 	ForwardedFor []string // the values of X-Forwarded-For
 }
 
-// Proxies identifies the trusted proxies, by their number or by their IP ranges.
+// Proxies identifies the trusted proxies, by their number or by their IP ranges. Its zero value trusts all private
+// addresses, and an empty list of ranges trusts nobody.
 type Proxies struct {
 	Count  int
 	Ranges []netip.Prefix
 }
 
+// areNamed reports whether the proxies replace the default. A range of all addresses names nobody: it would let every
+// client choose its address.
+func (p Proxies) areNamed() bool {
+	hasEverybody := slices.ContainsFunc(p.Ranges, func(r netip.Prefix) bool { return r.Bits() == 0 })
+	return p.Count > 0 || (p.Ranges != nil && !hasEverybody)
+}
+
 // Client returns the last hop that is not a trusted proxy. If all hops are trusted, it returns the first, and reports
-// that it is a proxy.
+// whether it is a named proxy.
 func (p Peer) Client(trusted Proxies) (hop string, isProxy bool) {
 	hops := append(p.forwardedHops(), p.Address)
+	if !trusted.areNamed() {
+		return lastPublicHop(hops), false
+	}
 	candidates := hops[:max(len(hops)-trusted.Count, 0)]
 
 	for _, candidate := range slices.Backward(candidates) {
@@ -69,6 +80,23 @@ func (p Peer) forwardedHops() []string {
 		return nil
 	}
 	return strings.Split(joined, ",")
+}
+
+// lastPublicHop returns the last public address, or the first address if all are private.
+func lastPublicHop(hops []string) string {
+	client := hops[len(hops)-1]
+	for _, hop := range slices.Backward(hops) {
+		ip := parseHop(hop).Unmap()
+		if !ip.IsValid() {
+			// A proxy may write "unknown" for its client. That proxy then counts, because earlier entries may be forged.
+			break
+		}
+		client = hop
+		if !ip.IsLoopback() && !ip.IsPrivate() && !ip.IsLinkLocalUnicast() {
+			break
+		}
+	}
+	return client
 }
 
 func isInRanges(hop string, ranges []netip.Prefix) bool {

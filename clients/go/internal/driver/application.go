@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 
 	"tidegate"
 )
@@ -48,6 +49,8 @@ func middlewareOptions(s step) tidegate.MiddlewareOptions {
 	if s.TrustProxy != nil {
 		if isNumber := json.Unmarshal(s.TrustProxy, &options.TrustProxy) == nil; !isNumber {
 			panicOnError(json.Unmarshal(s.TrustProxy, &options.TrustedProxies))
+		} else if options.TrustProxy == 0 {
+			options.TrustedProxies = []netip.Prefix{}
 		}
 	}
 	return options

@@ -34,6 +34,8 @@ export { canonicalKey } from "../options/range-notation.ts";
 export {
   forwardedAddress,
   lacksClient,
+  lastPublicHop,
+  namedProxies,
   proxyDeniedMessage,
   type TrustedProxies,
   validateProxyRange,

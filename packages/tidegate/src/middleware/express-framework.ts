@@ -1,7 +1,13 @@
 // Connects the shared logic of the middlewares to Express, for "tidegate/express" and "tidegate/nest".
 
 import type { Request, Response } from "express";
-import { clientKey } from "./core/client-key.ts";
+import {
+  clientKey,
+  defaultKey,
+  IMPLAUSIBLE_HOPS,
+  IMPLAUSIBLE_PROXY,
+  originBehindAnyProxy,
+} from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
@@ -17,27 +23,33 @@ export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
   fingerprint: (req) => fingerprintOf(req, req.originalUrl),
 };
 
+const EXAMPLE = 'app.set("trust proxy", 1)';
+
 /**
- * Express finds the address itself, by its setting "trust proxy". The other facts serve warnings about that setting.
- * A mocked request may lack `app`, `headers` and `ips`.
+ * If the setting "trust proxy" names proxies or their number, Express finds the address itself. A mocked request may
+ * lack `app`, `headers`, `socket` and `ips`.
  */
 function clientIp(req: Request): string {
-  const trustSetting: unknown = req.app?.get("trust proxy");
-  const isForwarded = Boolean(req.headers?.["x-forwarded-for"]);
-  // `ips` has the hops that Express accepted. It is empty if the setting names other proxies than this peer.
-  const isPeerTrusted = Boolean(trustSetting) && req.ips?.length !== 0;
+  const forwardedFor = req.headers?.["x-forwarded-for"];
+  const trustSetting: unknown = req.app?.get("trust proxy") ?? false;
+  if (trustSetting === false) return defaultKey(req, { peer: req.ip, forwardedFor }, EXAMPLE);
+
+  // Besides `true`, the setting may be a function that accepts every address.
+  if (trustSetting === true || trusts(req, IMPLAUSIBLE_PROXY, IMPLAUSIBLE_HOPS)) {
+    return defaultKey(req, originBehindAnyProxy(req.ip, req.socket, forwardedFor), EXAMPLE);
+  }
 
   return clientKey(req, {
     address: req.ip,
-    trustsAll: trustSetting === true,
-    ignoresProxy: isForwarded && !isPeerTrusted,
-    isProxy: () => isTrustedProxy(req),
-    example: 'app.set("trust proxy", 1)',
+    // `ips` has the hops that Express accepted. It is empty if the setting names other proxies than this peer.
+    ignoresProxy: Boolean(forwardedFor) && req.ips?.length === 0,
+    isProxy: () => trusts(req, req.ip, req.ips?.length),
+    example: EXAMPLE,
   });
 }
 
-/** Whether `req.ip` is itself a trusted proxy. Express compiles its setting to a function of an address and its hop. */
-function isTrustedProxy(req: Request): boolean {
-  const trusts: unknown = req.app?.get("trust proxy fn");
-  return typeof trusts === "function" && trusts(req.ip, req.ips?.length);
+/** Express compiles its setting to a function of an address and its distance in hops. */
+function trusts(req: Request, address: unknown, hop: number): boolean {
+  const compiled: unknown = req.app.get("trust proxy fn");
+  return typeof compiled === "function" && compiled(address, hop);
 }

@@ -94,7 +94,7 @@ export function limitRequests(
 
 /**
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
- * anonymous callers. It reads `req.ip`, and so follows the setting "trust proxy".
+ * anonymous callers. It follows the setting "trust proxy" if that names proxies or their number.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  * @example
  * app.use(rateLimit({ limiter, policy: "api", key: (req) => `${clientIp(req)} ${req.method}` }));

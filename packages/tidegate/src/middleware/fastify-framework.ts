@@ -1,7 +1,13 @@
 // Connects the shared logic of the middlewares to Fastify, for "tidegate/fastify" and "tidegate/nest".
 
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { clientKey } from "./core/client-key.ts";
+import {
+  clientKey,
+  defaultKey,
+  IMPLAUSIBLE_HOPS,
+  IMPLAUSIBLE_PROXY,
+  originBehindAnyProxy,
+} from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
 import { fingerprintOf, watchExchange } from "./core/node-exchange.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
@@ -26,29 +32,25 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   fingerprint: (request) => fingerprintOf(request.raw),
 };
 
-/** Fastify finds the address itself, by its option `trustProxy`. The other facts serve warnings about that option. */
+const EXAMPLE = 'Fastify({ trustProxy: "10.0.0.0/8" })';
+
+/** If its option `trustProxy` names proxies, Fastify finds the address itself. */
 function clientIp(request: FastifyRequest): string {
-  const address = request.ip;
-  const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
-  const isPeerAddress = address === request.raw.socket?.remoteAddress;
+  // `ips` lists the peer, and then the hops that Fastify has accepted. It is absent without `trustProxy`.
+  const { ip, ips, raw } = request;
+  const forwardedFor = raw.headers["x-forwarded-for"];
+  if (ips === undefined) return defaultKey(request, { peer: ip, forwardedFor }, EXAMPLE);
+  if (trustsEverybody(request)) {
+    return defaultKey(request, originBehindAnyProxy(ip, raw.socket, forwardedFor), EXAMPLE);
+  }
 
   return clientKey(request, {
-    address,
-    trustsAll: isForwarded && trustsEverybody(request),
-    ignoresProxy: isForwarded && isPeerAddress && acceptsNoHop(request),
-    isProxy: () => trustsWholeChain(request, request.ips ?? []),
-    example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
+    address: ip,
+    ignoresProxy: forwardedFor !== undefined && ips.length === 1,
+    isProxy: () => trustsWholeChain(request, ips),
+    example: EXAMPLE,
   });
 }
-
-/** `ips` lists the peer, and then the hops that Fastify has accepted. It is absent without `trustProxy`. */
-function acceptsNoHop({ ips }: FastifyRequest): boolean {
-  return (ips?.length ?? 1) === 1;
-}
-
-/** No real setup has this many proxies, or one at this address, which is reserved for documentation. */
-const IMPLAUSIBLE_HOPS = 17;
-const IMPLAUSIBLE_PROXY = "192.0.2.2";
 
 const trustsEverybodyByServer = new WeakMap<object, boolean>();
 

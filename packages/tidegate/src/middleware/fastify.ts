@@ -150,7 +150,7 @@ export function rateLimitHook<Name extends string>(
 
 /**
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
- * anonymous callers. It reads `request.ip`, and so follows Fastify's option `trustProxy`.
+ * anonymous callers. It follows Fastify's option `trustProxy` if that names proxies.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  * @example
  * const key = (request: FastifyRequest) => `${clientIp(request)} ${request.method}`;

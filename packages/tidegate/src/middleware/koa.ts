@@ -2,7 +2,7 @@
 
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decisions/decision.ts";
-import { clientKey, forwardedKey } from "./core/client-key.ts";
+import { clientKey, defaultKey, forwardedKey, originBehindAnyProxy } from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
 import { Guard } from "./core/guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
@@ -116,18 +116,26 @@ function restoreHeadersAtEnd(ctx: Context): void {
  * app.use(rateLimit({ limiter, policy: "api", key: (ctx) => `${clientIp(ctx)} ${ctx.method}` }));
  */
 export function clientIp(ctx: Context): string {
-  if (visitOf(ctx)?.settings.trustProxy) {
-    return forwardedKey(ctx, ctx.socket.remoteAddress, ctx.headers["x-forwarded-for"]);
+  const forwardedFor = ctx.headers["x-forwarded-for"];
+  if (visitOf(ctx)?.settings.trustProxy !== undefined) {
+    return forwardedKey(ctx, ctx.socket.remoteAddress, forwardedFor);
   }
 
-  // Koa finds the address itself. The other facts serve warnings about its options.
   const { proxy, maxIpsCount, proxyIpHeader } = ctx.app;
+  const example = "new Koa({ proxy: true, maxIpsCount: 1 })";
+  if (!proxy) return defaultKey(ctx, { peer: ctx.ip, forwardedFor }, example);
+
+  const trustsEverybody = !maxIpsCount && proxyIpHeader.toLowerCase() === "x-forwarded-for";
+  if (trustsEverybody) {
+    return defaultKey(ctx, originBehindAnyProxy(ctx.ip, ctx.socket, forwardedFor), example);
+  }
+
+  // The options name the number of proxies, or a header of their own, so Koa finds the address itself.
   return clientKey(ctx, {
     address: ctx.ip,
-    trustsAll: proxy && !maxIpsCount && proxyIpHeader.toLowerCase() === "x-forwarded-for",
-    ignoresProxy: !proxy && ctx.headers["x-forwarded-for"] !== undefined,
-    isProxy: () => proxy && ctx.ips.length < (maxIpsCount || 1),
-    example: "new Koa({ proxy: true, maxIpsCount: 1 })",
+    ignoresProxy: false,
+    isProxy: () => ctx.ips.length < (maxIpsCount || 1),
+    example,
   });
 }
 

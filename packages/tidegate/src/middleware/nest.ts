@@ -128,7 +128,7 @@ export class RateLimitModule {
 
 /**
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
- * anonymous callers. It reads `request.ip`, and so follows the proxy setting of Express or Fastify.
+ * anonymous callers. It follows the proxy setting of Express or Fastify if that names proxies.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  * @example
  * // A global guard would run before the user is known. Write `@UseGuards(Auth, RateLimitGuard)` on the routes.

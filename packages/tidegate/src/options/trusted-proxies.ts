@@ -1,8 +1,9 @@
 // Finds the client in X-Forwarded-For. Each proxy appends its peer, so only the last entries can be trusted: the client
-// may have written the others.
+// may have written the others. Unless a setting names the proxies, every private address is taken for one.
 
 import { AddressRanges } from "./address-ranges.ts";
 import { bareAddress } from "./client-ip.ts";
+import { parseAddress } from "./ip-address.ts";
 import { optionError } from "./options.ts";
 import type { FieldName } from "./problem.ts";
 import { isAddressRange, rejectMalformedRange } from "./range-notation.ts";
@@ -11,6 +12,18 @@ import { isAddressRange, rejectMalformedRange } from "./range-notation.ts";
 export type TrustedProxies = number | readonly string[];
 
 const MAX_PROXIES = 16;
+
+/** Loopback, private and link-local addresses. No connection from the internet has one. */
+const PRIVATE_RANGES = [
+  "127.0.0.0/8",
+  "10.0.0.0/8",
+  "172.16.0.0/12",
+  "192.168.0.0/16",
+  "169.254.0.0/16",
+  "::1",
+  "fc00::/7",
+  "fe80::/10",
+];
 
 /** @throws TidegateError INVALID_OPTION, field "trustProxy". */
 export function validateTrustProxy(value: TrustedProxies): TrustedProxies {
@@ -33,6 +46,33 @@ export function validateProxyRange(field: FieldName, value: unknown): string {
     if (isAddressRange(range)) return value;
   }
   throw optionError(field, 'an IP address or range such as "10.0.0.0/8"', value);
+}
+
+/**
+ * Returns the proxies that a setting names, or undefined if the default rule applies. A list with a range of all
+ * addresses names nobody: it would let every client choose its address.
+ */
+export function namedProxies(setting: TrustedProxies | undefined): TrustedProxies | undefined {
+  const hasEverybody = typeof setting === "object" && setting.some((range) => range.endsWith("/0"));
+  return hasEverybody ? undefined : setting;
+}
+
+/** Whether the default rule takes an address for a proxy. */
+export function isPrivate(address: string): boolean {
+  return isProxy(address, PRIVATE_RANGES);
+}
+
+/**
+ * The default rule. Returns the last public address of the hops, or the first address if all are private.
+ * @param hops the entries of X-Forwarded-For, and then the peer if it is known.
+ */
+export function lastPublicHop(hops: readonly string[]): string {
+  const index = hops.findLastIndex((hop) => !isPrivate(hop));
+  const hop = hops[Math.max(index, 0)] ?? "";
+
+  // A proxy may write "unknown" for its client. That proxy then counts, because earlier entries may be forged.
+  const isAddress = parseAddress(bareAddress(hop)) !== undefined;
+  return isAddress ? hop : (hops[index + 1] ?? hop);
 }
 
 /**

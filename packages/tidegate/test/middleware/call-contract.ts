@@ -122,10 +122,20 @@ function testProxies(serve: ServeCalls): void {
     assert.equal(await remaining(limiter, "login", "192.0.2.1"), 0);
   });
 
-  it("ignores X-Forwarded-For by default, and warns", async (t) => {
+  it("counts the last public address of X-Forwarded-For by default", async (t) => {
+    const { status, limiter } = await startServer(serve, t, { key: {} });
+
+    for (const hops of ["203.0.113.9, 192.0.2.1", "192.0.2.1, 10.0.0.1"]) {
+      await status({ "x-forwarded-for": hops });
+    }
+    assert.equal(await remaining(limiter, "login", "192.0.2.1"), 0);
+  });
+
+  it("ignores X-Forwarded-For if it trusts nobody, and warns", async (t) => {
     const codes: string[] = [];
     const { status, limiter } = await startServer(serve, t, {
       key: {},
+      trustProxy: 0,
       onWarning: ({ code }) => codes.push(code),
     });
 

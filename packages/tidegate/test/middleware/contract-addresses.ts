@@ -1,12 +1,14 @@
 // The part of the middleware contract about addresses, which runs against every framework. Without a key function, a
 // client is counted by its IP address, and must not be able to choose that. Each proxy appends the address that it saw
-// to X-Forwarded-For, so only the entries from trusted proxies count, read from the right. A setting that looks wrong
-// gets one warning.
+// to X-Forwarded-For, so only the entries from trusted proxies count, read from the right. Without a setting,
+// those are the private addresses. A setting that looks wrong gets one warning.
 //
 // Every connection comes from 127.0.0.1. The policy "api" allows 3 requests, and "login" 2.
 
 import assert from "node:assert/strict";
-import { it } from "vitest";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import type { Socket } from "node:net";
+import { it, onTestFinished } from "vitest";
 import {
   byUser,
   createSetup,
@@ -18,6 +20,19 @@ import {
 } from "./contract-setup.ts";
 
 const PROXIES = ["127.0.0.1", "10.0.0.0/8"];
+
+/** The key for each X-Forwarded-For, if no setting names the proxies. */
+const DEFAULT_KEYS = {
+  "203.0.113.9, 192.0.2.1": "192.0.2.1",
+  "192.0.2.1, 10.0.0.1, 172.31.0.1, 192.168.0.1:80, 169.254.0.1, 127.0.0.2": "192.0.2.1",
+  "192.0.2.1, ::1, fd00::1, fe80::1, ::ffff:10.0.0.1": "192.0.2.1",
+  "192.0.2.1, 172.32.0.1": "172.32.0.1",
+  "192.0.2.1, 2002:a00:1::1": "10.0.0.1",
+  "10.0.0.2, 10.0.0.1": "10.0.0.2",
+  "192.0.2.1, unknown, 10.0.0.1": "10.0.0.1",
+  "192.0.2.1, unknown": "127.0.0.1",
+  ", 203.0.113.9, 192.0.2.1": "192.0.2.1",
+};
 
 interface DeniedCaller {
   caller: string;
@@ -51,6 +66,17 @@ async function keyOf(server: RunningServer, forwarded?: string): Promise<unknown
   return body.key ?? body;
 }
 
+/** Until the end of the test, the server's new connections seem to come from this address. */
+function pretendPeer(server: RunningServer, address: string): void {
+  const disguise = (message: unknown) => {
+    const { socket } = message as { socket: Socket };
+    if (socket.localPort !== Number(new URL(server.url).port)) return;
+    Object.defineProperty(socket, "remoteAddress", { value: address });
+  };
+  subscribe("net.server.socket", disguise);
+  onTestFinished(() => void unsubscribe("net.server.socket", disguise));
+}
+
 export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): void {
   // A framework that hides the address of the connection always trusts one proxy.
   const needsAddress = { skip: adapter.hidesAddress === true };
@@ -64,10 +90,34 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.deepEqual(codes, []);
   });
 
-  it("ignores X-Forwarded-For without trust proxy, and warns once", needsAddress, async () => {
+  for (const trustProxy of [false, true]) {
+    const setting = trustProxy ? "every proxy is trusted" : "no proxy is named";
+
+    it(`counts the last public address if ${setting}`, needsAddress, async () => {
+      const { codes, onWarning } = createWarningLog();
+      for (const [forwarded, key] of Object.entries(DEFAULT_KEYS)) {
+        const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning }];
+        assert.equal(await keyOf(await serve({ guards, trustProxy }), forwarded), key, forwarded);
+      }
+      assert.deepEqual(codes, []);
+    });
+
+    it(`ignores the header of a public peer if ${setting}`, needsAddress, async () => {
+      const { codes, onWarning } = createWarningLog();
+      const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning }];
+      const server = await serve({ guards, trustProxy });
+      pretendPeer(server, "198.51.100.1");
+
+      assert.equal(await keyOf(server, "203.0.113.7"), "198.51.100.1");
+      assert.equal(await keyOf(server, "10.0.0.1"), "198.51.100.1");
+      assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
+    });
+  }
+
+  it("ignores X-Forwarded-For if it trusts nobody, and warns once", needsAddress, async () => {
     const { limiter } = createSetup();
     const { codes, messages, onWarning } = createWarningLog();
-    const server = await serve({ guards: [{ limiter, policy: "api", onWarning }] });
+    const server = await serve({ guards: [{ limiter, policy: "api", onWarning }], trustProxy: 0 });
 
     assert.equal(await keyOf(server, "203.0.113.7"), "127.0.0.1");
     assert.equal(await keyOf(server, "203.0.113.8"), "127.0.0.1");
@@ -157,25 +207,11 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.match(String(error.message), /"unknown".*proxy.*key function/);
   });
 
-  it("warns once if every proxy is trusted", { skip: adapter.countsProxies === true }, async () => {
-    const { limiter } = createSetup();
-    const { codes, messages, onWarning } = createWarningLog();
-    const server = await serve({
-      guards: [{ limiter, policy: "api", onWarning }],
-      trustProxy: true,
-    });
-
-    assert.equal(await keyOf(server, "203.0.113.7"), "203.0.113.7");
-    assert.equal(await keyOf(server), "127.0.0.1");
-    assert.deepEqual(codes, ["TIDEGATE_TRUST_PROXY_TRUE"]);
-    assert.match(messages[0]!, adapter.proxySetting);
-  });
-
   it("does not warn about proxies if the key is not an address", async () => {
     const { limiter } = createSetup();
     const { codes, onWarning } = createWarningLog();
 
-    for (const trustProxy of [true, false]) {
+    for (const trustProxy of [true, 0]) {
       const server = await serve({
         guards: [{ limiter, policy: "both", key: byUser, onWarning }],
         trustProxy,

@@ -73,8 +73,20 @@ export interface ServerOptions {
   readonly guards: readonly GuardOptions[];
   /** Returns the status of the response, at once or later. Errors go to the error handler. Default: 200 at once. */
   readonly answer?: (request: SeenRequest) => number | Promise<number>;
-  /** Proxies that the framework trusts: none, that many, these IP ranges, or anyone. */
+  /** Proxies that the framework trusts: its default, that many, these IP ranges, or anyone. */
   readonly trustProxy?: boolean | number | string[];
+}
+
+/** Returns the option `trustProxy` of a middleware for the setting of a test. */
+export function proxyOptionsOf(setting: Required<ServerOptions>["trustProxy"]) {
+  if (setting === false) return {};
+  return { trustProxy: setting === true ? ["0.0.0.0/0"] : setting };
+}
+
+/** Returns Fastify's option `trustProxy`, which takes no number of proxies. */
+export function fastifyTrustOf(setting: Required<ServerOptions>["trustProxy"]) {
+  if (typeof setting !== "number") return setting;
+  return setting === 0 ? [] : "127.0.0.1";
 }
 
 /** A running server. Its error handler answers 500 with {"code", "field", "message"}. */
@@ -92,8 +104,6 @@ export interface MiddlewareAdapter {
   readonly name: string;
   /** Matches its setting for proxies in a message. */
   readonly proxySetting: RegExp;
-  /** Whether the application cannot be set to trust every proxy. */
-  readonly countsProxies?: boolean;
   /** Whether it hides the address of the connection, so that one proxy is always trusted. */
   readonly hidesAddress?: boolean;
   /** Whether an error leaves the middleware without a response on which it could set headers. */

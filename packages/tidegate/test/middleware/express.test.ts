@@ -8,12 +8,16 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { get as httpGet } from "node:http";
 import { connect } from "node:net";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import express from "express";
 import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, rateLimit } from "tidegate/express";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { asShared } from "tidegate-test-support/stores";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, it } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSetup } from "./contract-setup.ts";
@@ -60,19 +64,33 @@ describe("rateLimit on Express", () => {
     assert.equal(await (await fetch(url, { headers })).text(), "2001:db8:1:2::/64");
   });
 
+  it("counts the last public address behind a Unix socket, if a function trusts everybody", async (t) => {
+    const application = express().set("trust proxy", () => true);
+    application.use((req, res) => void res.send(clientIp(req)));
+    const socketPath = join(temporaryFolder("express"), "socket");
+    const server = application.listen(socketPath);
+    t.onTestFinished(() => server.close().closeAllConnections());
+    await once(server, "listening");
+
+    const headers = { "x-forwarded-for": "203.0.113.9, 192.0.2.1, 10.0.0.1" };
+    const [response] = await once(httpGet({ socketPath, headers }), "response");
+
+    assert.equal(await text(response), "192.0.2.1");
+  });
+
   it("emits a process warning by default", async () => {
     const application = express();
-    application.set("trust proxy", true);
+    application.set("trust proxy", 0);
     application.use(rateLimit({ limiter: createTestLimiter(), policy: "api" }));
     application.use((_req, res) => void res.send("ok"));
     const url = await serve(application);
 
     const warned = once(process, "warning");
-    await fetch(url);
+    await fetch(url, { headers: { "x-forwarded-for": "192.0.2.1" } });
     const [warning] = (await warned) as [Error & { code?: string }];
 
     assert.equal(warning.name, "TidegateWarning");
-    assert.equal(warning.code, "TIDEGATE_TRUST_PROXY_TRUE");
+    assert.equal(warning.code, "TIDEGATE_FORWARDED_FOR_IGNORED");
   });
 });
 

@@ -14,7 +14,7 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
 import { describe, it } from "vitest";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
-import { createSetup, createWarningLog, remaining } from "./contract-setup.ts";
+import { createSetup, createWarningLog, fastifyTrustOf, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
 /** Turns the contract's options, which know no framework, into those for Fastify. */
@@ -30,7 +30,7 @@ testMiddleware({
   proxySetting: /Fastify\(\{ trustProxy/,
   async serve({ guards, answer, trustProxy }) {
     // If the contract gives a number of proxies, its only proxy is the test itself, on loopback.
-    const app = Fastify({ trustProxy: typeof trustProxy === "number" ? "127.0.0.1" : trustProxy });
+    const app = Fastify({ trustProxy: fastifyTrustOf(trustProxy) });
     for (const guard of guards) app.register(rateLimit(optionsOf(guard)));
     app.setErrorHandler((error, _request, reply) => reply.code(500).send(errorBody(error)));
     app.all("/*", async (request, reply) => {

@@ -17,7 +17,6 @@ testMiddleware({
   name: "fetch",
   losesHeadersOfErrors: true,
   proxySetting: /trustProxy: 1/,
-  countsProxies: true,
   serve: (options) =>
     listen(
       getRequestListener(createHandler(withRateLimit, options), { overrideGlobalObjects: false }),
@@ -113,7 +112,7 @@ describe("withRateLimit", () => {
     });
   });
 
-  it("warns if the option ip returns an address that X-Forwarded-For lacks", async () => {
+  it("takes an address of the option ip for the peer if X-Forwarded-For lacks it", async () => {
     const codes: string[] = [];
     const handler = withRateLimit(
       (received, _ip: string) => new Response(decisionOf(received)!.key),
@@ -128,9 +127,10 @@ describe("withRateLimit", () => {
     const keyOf = async (ip: string) => (await handler(request({ headers }), ip)).text();
 
     assert.equal(await keyOf("203.0.113.7"), "203.0.113.7");
+    assert.equal(await keyOf("10.0.0.7"), "198.51.100.1");
     assert.deepEqual(codes, []);
 
-    assert.equal(await keyOf("10.0.0.7"), "10.0.0.7");
+    assert.equal(await keyOf("192.0.2.7"), "192.0.2.7");
     assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
   });
 });

@@ -9,7 +9,7 @@ import { streamText } from "hono/streaming";
 import { type RateLimitOptions, rateLimit } from "tidegate/hono";
 import { describe, it } from "vitest";
 import { errorBody, listen, seenInWeb, translator } from "./adapter.ts";
-import { createSetup } from "./contract-setup.ts";
+import { createSetup, proxyOptionsOf } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
 /** More than "api" ever allows, so that the first request is already denied. */
@@ -26,12 +26,11 @@ const optionsOf = translator<RateLimitOptions>({
 testMiddleware({
   name: "Hono",
   proxySetting: /trustProxy: 1/,
-  countsProxies: true,
   serve({ guards, answer, trustProxy }) {
     const app = new Hono().onError((error, c) => c.json(errorBody(error), 500));
     // The middleware takes IP ranges or a number of proxies, so the contract's booleans become 0 and 1.
-    const proxies = Array.isArray(trustProxy) ? trustProxy : Number(trustProxy);
-    for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), trustProxy: proxies }));
+    const proxies = proxyOptionsOf(trustProxy);
+    for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), ...proxies }));
     app.all("*", async (c) =>
       Response.json(c.var.rateLimit ?? null, { status: await answer(seenInWeb(c.req.raw)) }),
     );

@@ -17,14 +17,14 @@ const optionsOf = translator<RateLimitOptions>({
 
 testMiddleware({
   name: "Koa",
-  proxySetting: /maxIpsCount/,
+  proxySetting: /trustProxy: 1/,
   serve({ guards, answer, trustProxy }) {
     const app = new Koa({ proxy: trustProxy !== false, maxIpsCount: trustProxy === 1 ? 1 : 0 });
     app.use((ctx, next) =>
       next().catch((error) => Object.assign(ctx, { status: 500, body: errorBody(error) })),
     );
-    const ranges = Array.isArray(trustProxy) && { trustProxy };
-    for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), ...ranges }));
+    const ownSetting = (Array.isArray(trustProxy) || trustProxy === 0) && { trustProxy };
+    for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), ...ownSetting }));
     app.use(async (ctx) => {
       ctx.status = await answer(seenInNode(ctx));
       ctx.body = JSON.stringify(ctx.state.rateLimit ?? null);

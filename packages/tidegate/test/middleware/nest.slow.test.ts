@@ -17,6 +17,7 @@ import type { Request, Response } from "express";
 import { RateLimitGuard, RateLimitModule, type RateLimitOptions } from "tidegate/nest";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
 import type { ServerOptions } from "./contract-setup.ts";
+import { fastifyTrustOf } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 import { createApplication } from "./nest-application.ts";
 
@@ -113,7 +114,7 @@ testMiddleware({
   proxySetting: /Fastify\(\{ trustProxy/,
   problemType,
   serve(options) {
-    const trustProxy = typeof options.trustProxy === "number" ? "127.0.0.1" : options.trustProxy;
+    const trustProxy = fastifyTrustOf(options.trustProxy);
     return serve(options, new FastifyAdapter({ trustProxy }));
   },
 });

@@ -74,18 +74,19 @@ for (const [name, trustProxy] of Object.entries(WRONG_TRUST_PROXY)) {
   });
 }
 
-test("an IP range that contains everybody causes a warning", async () => {
-  const codes: string[] = [];
-  const route = withRateLimit(() => new Response(), {
+test("an IP range that contains everybody lets no client choose its address", async () => {
+  const trustProxy = ["0.0.0.0/0"];
+  const forged = new Headers({ "x-forwarded-for": "203.0.113.9, 192.0.2.1, 10.0.0.1" });
+  const route = withRateLimit((request) => new Response(clientIp(request)), {
     limiter,
     policy: "api",
-    trustProxy: ["0.0.0.0/0"],
-    onWarning: ({ code }) => codes.push(code),
+    trustProxy,
   });
 
-  await route(new Request("http://shop.example", { headers }));
+  const response = await route(new Request("http://shop.example", { headers: forged }));
 
-  assert.deepEqual(codes, ["TIDEGATE_TRUST_PROXY_TRUE"]);
+  assert.equal(await response.text(), "192.0.2.1");
+  assert.equal(clientIp(forged, { trustProxy }), "192.0.2.1");
 });
 
 test("clientIp without options, or with a promise of headers, shows the right call", () => {

@@ -3,6 +3,7 @@
 import { decisionOf, type RateLimitOptions, type withRateLimit } from "tidegate/fetch";
 import { errorBody, seenInWeb, translator } from "./adapter.ts";
 import type { ServerOptions } from "./contract-setup.ts";
+import { proxyOptionsOf } from "./contract-setup.ts";
 
 export type Handler = (request: Request, ...rest: unknown[]) => Promise<Response>;
 
@@ -18,11 +19,11 @@ export function createHandler(
   wrap: typeof withRateLimit,
   { guards, answer, trustProxy }: Required<ServerOptions>,
 ): Handler {
-  const proxies = Array.isArray(trustProxy) ? trustProxy : Number(trustProxy);
+  const proxies = proxyOptionsOf(trustProxy);
   const respond: Handler = async (request) =>
     Response.json(decisionOf(request) ?? null, { status: await answer(seenInWeb(request)) });
   const guarded = guards.reduceRight<Handler>(
-    (inner, guard) => wrap(inner, { ...optionsOf(guard), trustProxy: proxies }),
+    (inner, guard) => wrap(inner, { ...optionsOf(guard), ...proxies }),
     respond,
   );
 

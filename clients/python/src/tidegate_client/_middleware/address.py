@@ -13,8 +13,23 @@ MAX_PROXIES = 16
 BRACKETED_IPV6 = re.compile(r"\[(?P<address>[^\]]*)\](?::\d{1,5})?")
 IPV4_WITH_PORT = re.compile(r"(?P<address>\d+\.\d+\.\d+\.\d+):\d{1,5}")
 
-Proxies = int | list[IPv4Network | IPv6Network]
-"""The trusted proxies: their number, or their IP ranges."""
+PRIVATE_RANGES = [
+    ip_network(text)
+    for text in (
+        "127.0.0.0/8",
+        "10.0.0.0/8",
+        "172.16.0.0/12",
+        "192.168.0.0/16",
+        "169.254.0.0/16",
+        "::1",
+        "fc00::/7",
+        "fe80::/10",
+    )
+]
+"""Loopback, private and link-local addresses. No connection from the internet has one."""
+
+Proxies = int | list[IPv4Network | IPv6Network] | None
+"""The trusted proxies: their number, their IP ranges, or None for all private addresses."""
 
 
 class ClientAddress(NamedTuple):
@@ -22,11 +37,13 @@ class ClientAddress(NamedTuple):
 
     address: str
     is_trusted_proxy: bool
-    """True if all hops were trusted, so that the real client is unknown."""
+    """True if all hops were named proxies, so that the real client is unknown."""
 
 
 def parse_proxies(value: object) -> Proxies:
     """Validate the option `trust_proxy`."""
+    if value is None:
+        return None
     if type(value) is int and 0 <= value <= MAX_PROXIES:
         return value
 
@@ -36,9 +53,11 @@ def parse_proxies(value: object) -> Proxies:
     if not (isinstance(value, list | tuple) and value):
         raise ValueError(f"{expected}, got {value!r}")
     try:
-        return [ip_network(str(entry)) for entry in value]
+        ranges = [ip_network(str(entry)) for entry in value]
     except ValueError as error:
         raise ValueError(f"{expected}: {error}") from None
+    # A range of all addresses names nobody: it would let every client choose its address.
+    return None if any(network.prefixlen == 0 for network in ranges) else ranges
 
 
 def find_client(origin: Origin, proxies: Proxies) -> ClientAddress:
@@ -47,6 +66,9 @@ def find_client(origin: Origin, proxies: Proxies) -> ClientAddress:
     Each proxy appends its peer to X-Forwarded-For. The client may have forged the entries before those.
     """
     hops = [*origin.forwarded_for.split(","), origin.peer] if origin.forwarded_for else [origin.peer]
+    if proxies is None:
+        return ClientAddress(_last_public_hop(hops), is_trusted_proxy=False)
+
     untrusted = _without_trusted(hops, proxies)
     if untrusted:
         return ClientAddress(untrusted[-1], is_trusted_proxy=False)
@@ -78,7 +100,22 @@ def address_key(hop: str, ipv6_prefix: int) -> str:
     return str(IPv6Network((address, ipv6_prefix), strict=False)).removesuffix("/128")
 
 
-def _without_trusted(hops: list[str], proxies: Proxies) -> list[str]:
+def _last_public_hop(hops: list[str]) -> str:
+    """Return the last public address, or the first address if all are private."""
+    client = hops[-1]
+    for hop in reversed(hops):
+        try:
+            is_private = _is_in_ranges(hop, PRIVATE_RANGES)
+        except TidegateError:
+            # A proxy may write "unknown" for its client. That proxy then counts, because earlier entries may be forged.
+            break
+        client = hop
+        if not is_private:
+            break
+    return client
+
+
+def _without_trusted(hops: list[str], proxies: int | list[IPv4Network | IPv6Network]) -> list[str]:
     """Drop the trusted proxies from the end."""
     if isinstance(proxies, int):
         return hops[: max(len(hops) - proxies, 0)]

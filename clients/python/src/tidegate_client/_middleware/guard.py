@@ -38,7 +38,7 @@ class Guard(Generic[R]):
         plan: FromRequest[R, str | None] = lambda _: None,
         limits: FromRequest[R, Limits | None] = lambda _: None,
         skip: FromRequest[R, bool] = lambda _: False,
-        trust_proxy: int | Sequence[str] = 0,
+        trust_proxy: int | Sequence[str] | None = None,
         ipv6_prefix: int = 64,
     ) -> None:
         """Validate the options of a middleware. The class Options, in options.py, describes them."""

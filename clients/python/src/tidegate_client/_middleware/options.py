@@ -28,8 +28,11 @@ class Options(TypedDict, Generic[R], total=False):
     plan: FromRequest[R, str | None]
     limits: FromRequest[R, Limits | None]
     skip: FromRequest[R, bool]
-    trust_proxy: int | Sequence[str]
-    """The proxies that append to X-Forwarded-For: a list of IP ranges, or their number if no request skips one."""
+    trust_proxy: int | Sequence[str] | None
+    """The proxies that append to X-Forwarded-For: a list of IP ranges, or their number if no request skips one.
+
+    0 ignores the header. By default, every loopback or private address is a proxy.
+    """
     ipv6_prefix: int
 
 

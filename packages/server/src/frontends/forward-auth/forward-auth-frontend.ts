@@ -19,7 +19,7 @@ export const forwardAuthFrontend: Frontend<typeof forwardAuthSchema> = {
       requirePolicy(settings, ["forwardAuth", name, "policy"], policy, loading);
       // A header can fall back to the IP address, so only these two never use it.
       const ignoresIp = key.every((part) => part === "path" || part === "method");
-      if (trustedHops !== 0 && ignoresIp) {
+      if (trustedHops && ignoresIp) {
         loading.unused.push(
           `forwardAuth.${name}.trustedHops has no effect, because the key has no ip`,
         );

@@ -7,6 +7,8 @@ import {
   addressKey,
   DEFAULT_IPV6_PREFIX,
   forwardedAddress,
+  lastPublicHop,
+  namedProxies,
   type TrustedProxies,
 } from "tidegate/internal/options";
 import { ProblemError } from "../../base/problem.ts";
@@ -28,7 +30,7 @@ export function forwardAuthKey(
 function readKeyPart(
   part: KeyPart,
   headers: IncomingHttpHeaders,
-  trustedHops: TrustedProxies,
+  trustedHops: TrustedProxies | undefined,
 ): string {
   if (part === "ip") return clientIp(headers, trustedHops);
   if (part === "path") return escapePart(normalizePath(requireHeader(headers, "x-forwarded-uri")));
@@ -45,17 +47,29 @@ export function headerNameOf(part: KeyPart): string {
   return part.slice("header:".length);
 }
 
-/** A number of `trustedHops` counts the proxies in front of the one that calls us. That one is trusted too. */
-export function allTrustedProxies(trustedHops: TrustedProxies): TrustedProxies {
-  return typeof trustedHops === "number" ? trustedHops + 1 : trustedHops;
+/**
+ * Returns the proxies that `trustedHops` names, or undefined if it names none. A number counts the proxies in front of
+ * the one that calls us. That one is trusted too.
+ */
+export function allTrustedProxies(
+  trustedHops: TrustedProxies | undefined,
+): TrustedProxies | undefined {
+  return typeof trustedHops === "number" ? trustedHops + 1 : namedProxies(trustedHops);
+}
+
+/** Returns the entry of X-Forwarded-For that counts as the client. */
+export function clientHop(forwardedFor: string, trustedHops: TrustedProxies | undefined): string {
+  const proxies = allTrustedProxies(trustedHops);
+  if (proxies === undefined) return lastPublicHop(forwardedFor.split(","));
+  return forwardedAddress(forwardedFor, proxies);
 }
 
 /** The result needs no escapes. */
-export function clientIp(headers: IncomingHttpHeaders, trustedHops: TrustedProxies): string {
-  const address = forwardedAddress(
-    requireHeader(headers, "x-forwarded-for"),
-    allTrustedProxies(trustedHops),
-  );
+export function clientIp(
+  headers: IncomingHttpHeaders,
+  trustedHops: TrustedProxies | undefined,
+): string {
+  const address = clientHop(requireHeader(headers, "x-forwarded-for"), trustedHops);
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }
 

@@ -21,7 +21,7 @@ type EndpointLookup = (name: string) => ForwardAuthEndpoint | undefined;
 const UNTRUSTED_HOP_WARNING =
   "A forward auth request has several addresses in X-Forwarded-For, and the last is not a trusted hop. If your proxy " +
   "is behind a load balancer, all clients share one limit until you trust it, as in trustedHops: 1 or " +
-  "trustedHops: [10.0.0.0/8]. Otherwise the other addresses are forged and were ignored.";
+  "trustedHops: [198.51.100.0/24]. Otherwise the other addresses are forged and were ignored.";
 
 /** Creates the route of all endpoints. It throws a ProblemError if the proxy is configured wrongly. */
 export function createForwardAuthRoute(

@@ -55,9 +55,8 @@ const endpoint = section(
       description: "status of a denial instead of 429, for a proxy that passes on only some",
     }),
     trustedHops: optional(proxies, {
-      default: 0,
       description:
-        "the load balancers at the end of X-Forwarded-For: their number, or a list of IP ranges",
+        "the load balancers at the end of X-Forwarded-For: their number, or a list of IP ranges; by default, all private addresses",
     }),
   },
   EXAMPLE,

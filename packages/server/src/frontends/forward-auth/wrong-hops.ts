@@ -2,17 +2,19 @@
 // all share one limit.
 
 import type { IncomingHttpHeaders } from "node:http";
-import { forwardedAddress, lacksClient } from "tidegate/internal/options";
-import { allTrustedProxies, clientIp, headerNameOf } from "./forward-auth-key.ts";
+import { lacksClient } from "tidegate/internal/options";
+import { allTrustedProxies, clientHop, clientIp, headerNameOf } from "./forward-auth-key.ts";
 import type { ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
-/** If X-Forwarded-For lists only trusted proxies, returns the address that is counted in place of the client's. */
+/** If X-Forwarded-For lists only named proxies, returns the address that is counted in place of the client's. */
 export function findProxyCountedAsClient(
   { trustedHops }: ForwardAuthEndpoint,
   headers: IncomingHttpHeaders,
 ): string | undefined {
   const forwardedFor = headers["x-forwarded-for"]?.toString();
-  if (!forwardedFor || !lacksClient(forwardedFor, allTrustedProxies(trustedHops))) return undefined;
+  const proxies = allTrustedProxies(trustedHops);
+  if (!forwardedFor || proxies === undefined || !lacksClient(forwardedFor, proxies))
+    return undefined;
   return clientIp(headers, trustedHops);
 }
 
@@ -32,6 +34,6 @@ export function countsUntrustedHop(
   // A proxy that has found the client itself, as nginx does with set_real_ip_from, appends that address again.
   // So the counted address is suspect only if its first occurrence is the last hop.
   const hops = forwardedFor.split(",").map((hop) => hop.trim());
-  const counted = forwardedAddress(forwardedFor, allTrustedProxies(trustedHops)).trim();
+  const counted = clientHop(forwardedFor, trustedHops).trim();
   return hops.indexOf(counted) === hops.length - 1;
 }

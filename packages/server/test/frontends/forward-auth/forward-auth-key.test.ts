@@ -12,7 +12,6 @@ function keyOf(settings: Partial<ForwardAuthEndpoint>, headers: Record<string, s
     policy: "api",
     key: ["ip"],
     cost: 1,
-    trustedHops: 0,
     ...settings,
   };
   return forwardAuthKey(endpoint, { "x-forwarded-for": "192.0.2.1", ...headers });
@@ -26,6 +25,15 @@ test("an IPv6 address counts as its /64 network", () => {
 
 test("a hop that is no address counts as unknown", () => {
   assert.equal(keyOf({}, via("unix:")), "unknown");
+});
+
+test("the last public address counts, unless a setting names the hops", () => {
+  for (const settings of [{}, { trustedHops: ["0.0.0.0/0"] }]) {
+    assert.equal(keyOf(settings, via("203.0.113.9, 192.0.2.1, fd00::1, 10.0.0.1")), "192.0.2.1");
+    assert.equal(keyOf(settings, via("10.0.0.2, 10.0.0.1")), "10.0.0.2");
+    assert.equal(keyOf(settings, via("192.0.2.1, unknown, 10.0.0.1")), "10.0.0.1");
+  }
+  assert.equal(keyOf({ trustedHops: 0 }, via("192.0.2.1, 10.0.0.1")), "10.0.0.1");
 });
 
 test("a number of trusted hops is skipped, but never the only hop", () => {

@@ -21,7 +21,7 @@ import {
 } from "../../service-support.ts";
 
 /** The policy allows 100 units, so a caller's second request is denied. */
-const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["ip"], cost: 60, trustedHops: 0 };
+const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["ip"], cost: 60 };
 const FROM_CLIENT = { "x-forwarded-for": "192.0.2.1" };
 
 /** Starts a service with the endpoints "web" and "login". ask() calls one as a proxy would, for 192.0.2.1. */
@@ -75,10 +75,11 @@ for (const trustedHops of [1, ["10.0.0.0/8"]]) {
 
 /** If the key is the last of several different addresses, it is probably a load balancer. That is logged once. */
 const HOPS: { settings: Partial<ForwardAuthEndpoint>; hops: string; warnings: number }[] = [
-  { settings: {}, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
+  { settings: {}, hops: "192.0.2.1, 198.51.100.1", warnings: 1 },
+  { settings: {}, hops: "192.0.2.1, 10.0.0.1", warnings: 0 },
   { settings: { trustedHops: ["172.16.0.0/12"] }, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
-  { settings: { key: ["header:x-absent"] }, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
-  { settings: { key: ["header:host"] }, hops: "192.0.2.1, 10.0.0.1", warnings: 0 },
+  { settings: { key: ["header:x-absent"] }, hops: "192.0.2.1, 198.51.100.1", warnings: 1 },
+  { settings: { key: ["header:host"] }, hops: "192.0.2.1, 198.51.100.1", warnings: 0 },
   { settings: { trustedHops: 1 }, hops: "203.0.113.9, 192.0.2.1, 10.0.0.1", warnings: 0 },
   { settings: {}, hops: "192.0.2.1, 192.0.2.1", warnings: 0 },
   { settings: {}, hops: "192.0.2.1", warnings: 0 },

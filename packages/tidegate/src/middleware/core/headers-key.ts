@@ -5,6 +5,8 @@ import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
 import {
   forwardedAddress,
+  lastPublicHop,
+  namedProxies,
   type TrustedProxies,
   validateTrustProxy,
 } from "../../options/trusted-proxies.ts";
@@ -25,9 +27,13 @@ export function headersKey(
     const expected = "the number or the IP ranges of the proxies in front of your application";
     throw optionError("trustProxy", expected, trustProxy, usage);
   }
-  const proxies = validateTrustProxy(trustProxy);
+  const proxies = namedProxies(validateTrustProxy(trustProxy));
 
-  const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", proxies);
+  const forwardedFor = headers.get("x-forwarded-for") ?? "";
+  const address =
+    proxies === undefined
+      ? lastPublicHop(forwardedFor.split(","))
+      : forwardedAddress(forwardedFor, proxies);
   const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));
   if (key === undefined) {
     const wrong = "must come from an IP address in X-Forwarded-For";

@@ -65,7 +65,8 @@ export const HEADER_OPTIONS = ["headers", "legacyHeaders"];
 export interface ProxyOptions {
   /**
    * The proxies that append to X-Forwarded-For: their IP addresses and ranges, such as `["10.0.0.0/8"]`, or their
-   * number, 0 to 16. Default 0: the header is ignored. Use a number only if every request passes all of them.
+   * number, 0 to 16. Use a number only if every request passes all of them; 0 ignores the header. By default, every
+   * loopback or private address is a proxy.
    */
   readonly trustProxy?: TrustedProxies;
 }
@@ -81,6 +82,6 @@ export interface MiddlewareSettings {
   readonly version: HeaderVersion | undefined;
   readonly legacyHeaders: boolean | "unix-time";
   readonly ipv6Prefix: number;
-  readonly trustProxy: TrustedProxies;
+  readonly trustProxy: TrustedProxies | undefined;
   readonly warn: (warning: Warning) => void;
 }

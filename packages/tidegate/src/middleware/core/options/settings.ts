@@ -40,7 +40,7 @@ export function validateSettings(
 
   // Headers are on by default wherever the framework can send them.
   const canSendHeaders = extraOptions.includes("headers");
-  const { limiter, cost = 1, headers = canSendHeaders, trustProxy = 0 } = options;
+  const { limiter, cost = 1, headers = canSendHeaders, trustProxy } = options;
   validateLimiter(limiter);
   validateCostOption(cost);
   validateFunctions(options);
@@ -50,7 +50,7 @@ export function validateSettings(
     version: readHeaderVersion(headers),
     legacyHeaders: readBooleanOrWord("legacyHeaders", options.legacyHeaders, ["unix-time"]),
     ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
-    trustProxy: validateTrustProxy(trustProxy),
+    trustProxy: trustProxy === undefined ? undefined : validateTrustProxy(trustProxy),
     warn: options.onWarning ?? emitWarning,
   };
 }

@@ -57,8 +57,8 @@ export function webKey(guarded: object, client: WebClient): string {
 
 /**
  * Like `forwardedKey`, for an address that a hosting platform has already traced to the client. The platform sends
- * X-Forwarded-For as well. Unless `trustProxy` asks for that header, we drop it, or it would cause a false warning that
- * a proxy is being ignored.
+ * X-Forwarded-For as well. Unless `trustProxy` asks for that header, we drop it, or the address would be taken for that
+ * of a proxy.
  */
 function knownClientKey(guarded: object, address: unknown, forwardedFor: string | null): string {
   const trustsProxy = Boolean(visitOf(guarded)?.settings.trustProxy);
