@@ -30,8 +30,9 @@ func (g Guard[R]) reserveByAddress(
 	ctx context.Context, client *Client, request Request, peer Peer,
 ) (*Reservation, error) {
 	origin := clientip.Peer(peer)
-	address, isProxy := origin.Client(clientip.Proxies{Count: g.TrustProxy, Ranges: g.TrustedProxies})
-	if address == peer.Address && !isProxy && origin.ForwardsForOthers() {
+	proxies := clientip.Proxies{Count: g.TrustProxy, Ranges: g.TrustedProxies}
+	address, isProxy := origin.Client(proxies)
+	if !origin.IsTrusted(proxies) && origin.ForwardsForOthers() {
 		client.log.WarnOnce(warnForwardedForIgnored)
 	}
 

@@ -26,7 +26,8 @@ for (const name of NAMES) {
     const route = { cluster: "app", rate_limits: [{ actions: [{ remote_address: {} }] }] };
     const envoy = await startEnvoy({
       grpcPorts: [service.grpcPort],
-      cluster: { name },
+      // Envoy connects again after three calls.
+      cluster: { name, max_requests_per_connection: 3 },
       filters: [{ name: "envoy.filters.http.ratelimit", typed_config: filter }],
       routes: [{ match: { prefix: "/" }, route }],
     });

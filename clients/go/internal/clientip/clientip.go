@@ -47,6 +47,14 @@ func (p Peer) Client(trusted Proxies) (hop string, isProxy bool) {
 	return hops[0], true
 }
 
+// IsTrusted reports whether the peer itself is a trusted proxy.
+func (p Peer) IsTrusted(trusted Proxies) bool {
+	if !trusted.areNamed() {
+		return isPrivate(p.Address)
+	}
+	return trusted.Count > 0 || isInRanges(p.Address, trusted.Ranges)
+}
+
 // ForwardsForOthers reports whether the peer has sent X-Forwarded-For, and is not in it. A middleware such as chi's
 // RealIP replaces the peer by an entry of the header, and leaves the header in place.
 func (p Peer) ForwardsForOthers() bool {
@@ -86,17 +94,21 @@ func (p Peer) forwardedHops() []string {
 func lastPublicHop(hops []string) string {
 	client := hops[len(hops)-1]
 	for _, hop := range slices.Backward(hops) {
-		ip := parseHop(hop).Unmap()
-		if !ip.IsValid() {
+		if !parseHop(hop).IsValid() {
 			// A proxy may write "unknown" for its client. That proxy then counts, because earlier entries may be forged.
 			break
 		}
 		client = hop
-		if !ip.IsLoopback() && !ip.IsPrivate() && !ip.IsLinkLocalUnicast() {
+		if !isPrivate(hop) {
 			break
 		}
 	}
 	return client
+}
+
+func isPrivate(hop string) bool {
+	ip := parseHop(hop).Unmap()
+	return ip.IsLoopback() || ip.IsPrivate() || ip.IsLinkLocalUnicast()
 }
 
 func isInRanges(hop string, ranges []netip.Prefix) bool {

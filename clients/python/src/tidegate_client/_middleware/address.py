@@ -77,7 +77,7 @@ def find_client(origin: Origin, proxies: Proxies) -> ClientAddress:
 
 def is_untrusted_proxy(origin: Origin, proxies: Proxies) -> bool:
     """Return whether the peer has sent X-Forwarded-For, but counts as the client itself."""
-    if not origin.forwarded_for:
+    if not origin.forwarded_for or (proxies is None and _is_in_ranges(origin.peer, PRIVATE_RANGES)):
         return False
     client = find_client(origin, proxies)
     peer_counts_as_client = client.address == origin.peer and not client.is_trusted_proxy
