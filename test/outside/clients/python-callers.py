@@ -98,7 +98,7 @@ class Callers(unittest.TestCase):
                 with self.subTest(build.__name__, **options), self.assertLogs("tidegate_client"):
                     send = build({"policy": "api", **options}, SKIPPED, next(peers))
 
-                    statuses = [send({"X-Forwarded-For": f"192.0.2.{number}"}).status_code for number in range(101, 111)]
+                    statuses = [send({"X-Forwarded-For": f"192.0.2.{host}"}).status_code for host in range(101, 111)]
 
                     self.assertEqual((statuses[0], statuses[-1]), (200, 429))
 

@@ -357,7 +357,7 @@ row("`validate`", async (t) => {
   const ours = rateLimit({ limiter: limiterOf([twoAMinute]), policy: "api", onWarning });
   // Each trusts nobody.
   for (const app of [
-    express().use(expressRateLimit(TWO_A_MINUTE)),
+    express().set("trust proxy", false).use(expressRateLimit(TWO_A_MINUTE)),
     express().set("trust proxy", 0).use(ours),
   ]) {
     const get = await serve(t, app);

@@ -56,7 +56,7 @@ const endpoint = section(
     }),
     trustedHops: optional(proxies, {
       description:
-        "the load balancers at the end of X-Forwarded-For: their number, or a list of IP ranges; by default, all private addresses",
+        "the load balancers at the end of X-Forwarded-For: their number or IP ranges; by default, the private ones",
     }),
   },
   EXAMPLE,

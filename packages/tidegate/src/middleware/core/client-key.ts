@@ -93,7 +93,7 @@ export function defaultKey(request: object, origin: Origin, example: string): st
 }
 
 /**
- * Returns the origin of a request whose framework trusts every proxy, and so reports an `ip` that the client has chosen.
+ * Returns the origin of a request whose framework trusts every proxy, and so reports an `ip` of the client's choice.
  * An `ip` that is not from the header stands for the peer, because the application may have set it.
  */
 export function originBehindAnyProxy(
