@@ -16,16 +16,27 @@ type Peer struct {
 	ForwardedFor []string // the values of X-Forwarded-For
 }
 
-// Proxies identifies the trusted proxies, by their number or by their IP ranges.
+// Proxies identifies the trusted proxies, by their number or by their IP ranges. Its zero value trusts all private
+// addresses, and an empty list of ranges trusts nobody.
 type Proxies struct {
 	Count  int
 	Ranges []netip.Prefix
 }
 
+// areNamed reports whether the proxies replace the default. A range of all addresses names nobody: it would let every
+// client choose its address.
+func (p Proxies) areNamed() bool {
+	hasEverybody := slices.ContainsFunc(p.Ranges, func(r netip.Prefix) bool { return r.Bits() == 0 })
+	return p.Count > 0 || (p.Ranges != nil && !hasEverybody)
+}
+
 // Client returns the last hop that is not a trusted proxy. If all hops are trusted, it returns the first, and reports
-// that it is a proxy.
+// whether it is a named proxy.
 func (p Peer) Client(trusted Proxies) (hop string, isProxy bool) {
 	hops := append(p.forwardedHops(), p.Address)
+	if !trusted.areNamed() {
+		return lastPublicHop(hops), false
+	}
 	candidates := hops[:max(len(hops)-trusted.Count, 0)]
 
 	for _, candidate := range slices.Backward(candidates) {
@@ -34,6 +45,14 @@ func (p Peer) Client(trusted Proxies) (hop string, isProxy bool) {
 		}
 	}
 	return hops[0], true
+}
+
+// IsTrusted reports whether the peer itself is a trusted proxy.
+func (p Peer) IsTrusted(trusted Proxies) bool {
+	if !trusted.areNamed() {
+		return isPrivate(p.Address)
+	}
+	return trusted.Count > 0 || isInRanges(p.Address, trusted.Ranges)
 }
 
 // ForwardsForOthers reports whether the peer has sent X-Forwarded-For, and is not in it. A middleware such as chi's
@@ -69,6 +88,27 @@ func (p Peer) forwardedHops() []string {
 		return nil
 	}
 	return strings.Split(joined, ",")
+}
+
+// lastPublicHop returns the last public address, or the first address if all are private.
+func lastPublicHop(hops []string) string {
+	client := hops[len(hops)-1]
+	for _, hop := range slices.Backward(hops) {
+		if !parseHop(hop).IsValid() {
+			// A proxy may write "unknown" for its client. That proxy then counts, because earlier entries may be forged.
+			break
+		}
+		client = hop
+		if !isPrivate(hop) {
+			break
+		}
+	}
+	return client
+}
+
+func isPrivate(hop string) bool {
+	ip := parseHop(hop).Unmap()
+	return ip.IsLoopback() || ip.IsPrivate() || ip.IsLinkLocalUnicast()
 }
 
 func isInRanges(hop string, ranges []netip.Prefix) bool {
