@@ -2,7 +2,7 @@
 // that id, so its permits would stay taken until their ttl.
 
 import type { Limiter, Reservation } from "tidegate";
-import { holdsNothing } from "tidegate/internal";
+import { holdsNothing } from "tidegate/internal/service";
 import type { CallInput } from "./requests.ts";
 
 /** A call that has ended without a caller. */

@@ -12,6 +12,7 @@ export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { resolve } from "../calls/requests/resolve-request.ts";
 export { rememberedChoice } from "../calls/usage/usage.ts";
 export { awaitPermit } from "../calls/waiting/permit-wait.ts";
+export { holdsNothing } from "../decisions/holdings.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
 export { findRaised, type Grant } from "../policy/grants/granted-window.ts";
 
