@@ -17,10 +17,12 @@ import {
   unitsBetween,
 } from "./standard-scenario.ts";
 
+const failsOpen = { limits, onStoreFailure: "allow" } as const;
+
 for (const fault of ["store-refuses", "store-hangs", "store-freezes"] as const) {
   test(`${fault}: the failure policy answers, and the store after its return`, async () => {
     const faults = [{ fault, at: "2s", for: "2s" }] as const;
-    const open = await simulateOne({ open: { limits } }, { faults, duration: "9s" });
+    const open = await simulateOne({ open: failsOpen }, { faults, duration: "9s" });
     assert.equal(open.unansweredRequests, 0);
     // The outage meets 1,000 requests. Allowing them all comes to about twice the ideal.
     assert.ok(open.sources["fail-open"]! > 500);
@@ -91,7 +93,7 @@ test("a paused node answers when it resumes", async () => {
 test("a partitioned node uses its failure policy, and the others the store", async () => {
   for (const lost of ["both", "questions", "answers"] as const) {
     const report = await simulateOne(
-      { central: { limits } },
+      { central: failsOpen },
       { faults: [{ fault: "partition", at: "1s", for: "4s", nodes: [1], lost }] },
     );
     // The 4 s of the partition meet 2,000 requests, and a third of them reach the isolated node.
@@ -103,7 +105,7 @@ test("a partitioned node uses its failure policy, and the others the store", asy
 test("nodes that are partitioned from the store use their failure policy, and the report lists the sides", async () => {
   const cut = { fault: "partition", at: "1s", for: "4s", sides: [[1, 2], [3]], store: 1 } as const;
   const { faults, configurations } = await simulate(
-    scenarioOf({ central: { limits } }, { faults: [cut] }),
+    scenarioOf({ central: failsOpen }, { faults: [cut] }),
   );
 
   const open = configurations[0]!.sources["fail-open"]!;

@@ -239,6 +239,11 @@ export class CreditAccount extends CreditLedger {
     this.writeOffPayment(units);
   }
 
+  /** Ends a payment that the store has certainly not run. */
+  postponePayment(units: number): void {
+    this.oweAgain(units);
+  }
+
   /** Ends a payment with the decision of the store. */
   endPayment(units: number, decision: Decision, now: number): void {
     const answer = { decision, at: now };

@@ -7,6 +7,7 @@
 //   close       the limiter closes
 
 import type { Decision } from "../../decisions/decision.ts";
+import { wasNotRun } from "../../errors.ts";
 import type { Part, StoreContext } from "../../ports/store.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
@@ -155,8 +156,13 @@ export class Payments {
     let decision: Decision | undefined;
     try {
       decision = await store.background.pay({ policy, key, cost, chargeDenied: terms.isLong });
-    } catch {
+    } catch (error) {
       // The circuit breaker reports the failure.
+      if (wasNotRun(error)) {
+        account.postponePayment(cost);
+        if (terms.isLong) this.flushLater(account);
+        return;
+      }
     }
 
     const endedAt = clock.steady();

@@ -84,7 +84,21 @@ test("the strings of a pending settlement count towards that bound", async () =>
   await assert.rejects(settleMany(), { code: "STORE_UNAVAILABLE" });
 });
 
-for (const onStoreFailure of ["allow", "deny", "local"] as const) {
+test("a reservation whose answer is lost stays in the store until it is settled: local", async () => {
+  const { limiter, store, timer } = setUp({ onStoreFailure: "local" });
+  store.endings.push("late", "lost");
+
+  const reservation = await limiter.reserve({ ...ai, cost });
+  assert.equal(reservation.source, "fallback");
+  await timer.advanceMs(5_000);
+  const held = { money: 1_170, requests: 9, streams: 2, tokens: 8_800 };
+  assert.deepEqual(await remainingOf(limiter), held);
+
+  await limiter.settle(reservation, { requests: 0, tokens: 0, microdollars: 0 });
+  assert.deepEqual(await remainingOf(limiter), UNUSED);
+});
+
+for (const onStoreFailure of ["allow", "deny"] as const) {
   test(`a reservation whose answer is lost is undone when the store is back: ${onStoreFailure}`, async () => {
     const { limiter, store, timer } = setUp({ onStoreFailure });
     // The take has an effect but no answer, and the first attempt to undo it is lost.
@@ -95,7 +109,9 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
 
     assert.deepEqual(await remainingOf(limiter), UNUSED);
   });
+}
 
+for (const onStoreFailure of ["allow", "deny", "local"] as const) {
   test(`closing leaves no timer for a reservation whose answer is lost: ${onStoreFailure}`, async () => {
     const { limiter, store, timer } = setUp({ onStoreFailure });
     store.endings.push("late");

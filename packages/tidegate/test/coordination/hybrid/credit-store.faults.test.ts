@@ -61,6 +61,19 @@ test("a payment without an answer is not sent again, and frees no credit", async
   assert.equal(await nodes.left(), LIMIT - debt);
 });
 
+test("a payment that the store has refused is owed again", async () => {
+  const nodes = await createNodes();
+  const debt = DUE_DEBT + 1;
+  await sendChecks(nodes, { times: debt });
+
+  nodes.store.set("down");
+  await nodes.timer.advanceMs(PAYMENT_INTERVAL_MS);
+  nodes.store.set("up");
+
+  await nodes.close();
+  assert.equal(await nodes.left(), LIMIT - debt);
+});
+
 test("close() ends even if the store hangs", async () => {
   const nodes = await createNodes();
   await sendChecks(nodes, { times: 3 });

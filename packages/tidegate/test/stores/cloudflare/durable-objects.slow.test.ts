@@ -154,7 +154,7 @@ test("if Cloudflare reports an object as overloaded, its checks are denied, and 
   const limiter = limiterWith(fetch);
 
   for (let count = 0; count < 10; count += 1) {
-    const { allowed, source } = await limiter.check({ policy: "api", key: "k" });
+    const { allowed, source } = await limiter.check({ policy: "api", key: "busy" });
     assert.deepEqual({ allowed, source }, { allowed: false, source: "overload" });
   }
 });

@@ -100,17 +100,18 @@ test("an answer that lacks this node's backlog does not hand its units out again
   await goDown();
   await countAllowed(600);
 
-  // The store answers a peek, but fails the charge that was sent ahead of it.
+  // The store answers reads, but fails the charge that was sent ahead of them.
   const { run } = store;
   store.run = (command) => {
-    store.set("down");
+    if (command.kind === "take") store.set("down");
     const outcome = run(command);
     store.set("up");
     return outcome;
   };
   store.set("up");
   await timer.advanceMs(60);
-  assert.partialDeepStrictEqual(await limiter.peek(ada), { remaining: 1_000, source: "store" });
+  assert.partialDeepStrictEqual(await limiter.peek(ada), { remaining: 400, source: "fallback" });
+  assert.equal((await limiter.usage(ada)).limits[0]!.used, 0);
 
   await goDown();
   assert.equal(await countAllowed(1_000), 400);
