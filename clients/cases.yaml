@@ -492,7 +492,7 @@ cases:
     - { check: { policy: api }, expect: { allowed: true } }
     - { check: { policy: api, cost: -1 }, times: 6, expect: { error: /cost/ } }
     - { check: { policy: api, plan: pro }, times: 6, expect: { error: /choose/ } }
-    - { reserve: { policy: api }, times: 6, expect: { error: /hold/ } }
+    - { reserve: { policy: api }, times: 6, expect: { error: /reserve/ } }
     - { check: { policy: misspelt }, times: 6, expect: { error: /misspelt/ } }
     - { check: { policy: api }, expect: { source: local, remaining: 0 } }
     - { warnings: {}, expect: { count: 0 } }

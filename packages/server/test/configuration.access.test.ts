@@ -39,13 +39,11 @@ test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", as
   const callers = {
     admin: {
       tokenHash: [HASH],
-      permissions: ["check", "hold", "choose", "reset", "block", "read", "admin"],
+      permissions: ["check", "reserve", "hold", "choose", "reset", "block", "read", "admin"],
     },
   };
-  const anonymous = { permissions: ["check", "hold"] };
 
   assert.deepEqual(accepted(await load(undefined, environment)).access, {
-    anonymous,
     callers,
     isDefault: true,
   });

@@ -134,5 +134,8 @@ test("the services accept their settings: checks are open, and there is an admin
   });
 
   assert.equal(check.status, 0, check.stderr);
-  assert.match(check.stdout, /anonymous: check, hold for all.*\n +admin: check, hold, .*admin/);
+  assert.match(
+    check.stdout,
+    /anonymous: check, reserve for all.*\n +admin: check, reserve, hold, .*admin/,
+  );
 });

@@ -16,6 +16,7 @@ import {
   word,
 } from "tidegate-schema";
 import type { Feature, Loading } from "../config/loading.ts";
+import type { ListenSettings } from "../net/listen-settings.ts";
 import {
   ANONYMOUS,
   type Grant,
@@ -25,11 +26,15 @@ import {
   type Permission,
 } from "./caller.ts";
 import { addVariableTokens, readAdminToken } from "./environment-tokens.ts";
+import { isLoopback } from "./request-origin.ts";
+import { requiresCertificate, type TlsSettings } from "./tls-settings.ts";
 
-// If the file has no `access`, the load gives anonymous callers one of the next two grants.
+// If the file has no `access`, anonymous callers get one of the next three grants.
 
-/** It lacks the permissions by which a stranger could lift a limit or lock a key out. */
-export const OPEN_GRANT: Grant = { permissions: ["check", "hold"] };
+/** For a service that only trusted callers can reach. */
+const TRUSTED_GRANT: Grant = { permissions: ["check", "hold"] };
+/** For a service that strangers can reach. They must not undo a count, lift a limit or lock a key out. */
+const PUBLIC_GRANT: Grant = { permissions: ["check", "reserve"] };
 /** For `tidegate ratelimit`. Like envoyproxy/ratelimit, that command is open to all, but takes no refunds. */
 const CHECK_GRANT: Grant = { permissions: ["check"] };
 
@@ -117,6 +122,21 @@ export function hasOwnAccess({ access }: AccessSettings): boolean {
   return access !== undefined && access.isDefault !== true;
 }
 
+/** The settings that decide who can reach the service. A reload does not change them. */
+export type Exposure = TlsSettings & Pick<ListenSettings, "host">;
+
+/** Returns the permissions of callers without credentials; undefined if they have none. */
+export function findAnonymousGrant(
+  settings: AccessSettings,
+  exposure: Exposure,
+): Grant | undefined {
+  const { access } = settings;
+  if (hasOwnAccess(settings)) return access?.anonymous;
+
+  const isTrusted = isLoopback(exposure.host) || requiresCertificate(exposure);
+  return access?.anonymous ?? (isTrusted ? TRUSTED_GRANT : PUBLIC_GRANT);
+}
+
 export const accessFeature = {
   schema,
   complete: completeAccess,
@@ -129,7 +149,7 @@ export const accessFeature = {
   },
 } satisfies Feature<AccessSettings & { readonly policies: object }>;
 
-/** Adds the tokens from the environment, and the default permissions of anonymous callers. */
+/** Adds the tokens from the environment, and the permissions of anonymous callers of `tidegate ratelimit`. */
 function completeAccess({ access }: AccessSettings, loading: Loading): Partial<AccessSettings> {
   const callers = addVariableTokens(access?.callers ?? {}, loading);
   const admin = readAdminToken(callers, loading);
@@ -138,10 +158,10 @@ function completeAccess({ access }: AccessSettings, loading: Loading): Partial<A
   if (access !== undefined) return { access: { ...access, callers: allCallers, isDefault: false } };
 
   const isRatelimitCommand = loading.sources.translated !== undefined;
-  if (!isRatelimitCommand && admin === undefined) return {};
+  if (isRatelimitCommand)
+    return { access: { anonymous: CHECK_GRANT, callers: allCallers, isDefault: true } };
 
-  const anonymous = isRatelimitCommand ? CHECK_GRANT : OPEN_GRANT;
-  return { access: { anonymous, callers: allCallers, isDefault: true } };
+  return admin === undefined ? {} : { access: { callers: allCallers, isDefault: true } };
 }
 
 function checkCertificateCallers(callers: Callers, loading: Loading): void {

@@ -7,24 +7,21 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Limiter } from "tidegate";
 import { show } from "tidegate/internal/options";
-import type { Logger } from "tidegate-control/base";
 import { ProblemError } from "../base/problem.ts";
 import { RANK } from "../net/connection.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
-import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
 import type { Infrastructure } from "../telemetry/infrastructure.ts";
-import type { AccessSettings } from "./access-settings.ts";
+import type { AccessSettings, Exposure } from "./access-settings.ts";
 import { type Caller, createCaller, LOCAL, PERMISSIONS, type Permission } from "./caller.ts";
 import { CallerIndex } from "./caller-index.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { Rejections } from "./rejections.ts";
-import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
-import type { TlsSettings } from "./tls-settings.ts";
+import { isCrossOrigin, whyNotLocal } from "./request-origin.ts";
+import { requiresCertificate } from "./tls-settings.ts";
 import { isSameSecret } from "./token.ts";
 
 type Headers = { readonly authorization?: string | undefined };
-type StartSettings = AccessSettings & TlsSettings & Pick<ListenSettings, "host">;
 
 /** The latest successful identification on a connection. */
 interface Identified {
@@ -41,29 +38,25 @@ const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
 export class Access {
   readonly #rejections = new Rejections();
   readonly #limiter: Pick<Limiter, "describe">;
-  readonly #logger: Logger;
   /** When connections run short, the budget prefers those whose callers we have accepted. */
   readonly #budget: Pick<ConnectionBudget, "trust">;
-  readonly #host: string;
+  readonly #exposure: Exposure;
   readonly #needsCertificate: boolean;
   #callers: CallerIndex;
   /** This cache saves hashing the token of each call. */
   #lastIdentified = new WeakMap<Socket, Identified>();
 
   constructor(
-    settings: StartSettings,
+    settings: AccessSettings & Exposure,
     limiter: Pick<Limiter, "describe">,
-    { logger, budget, metrics }: Infrastructure,
+    { budget, metrics }: Infrastructure,
   ) {
     this.#limiter = limiter;
     this.#budget = budget;
-    this.#logger = logger;
-    this.#host = settings.host;
-    const { clientCa, clientCertificate } = settings.tls;
-    this.#needsCertificate = clientCa !== undefined && clientCertificate !== "optional";
-    this.#callers = new CallerIndex(settings.access);
+    this.#exposure = settings;
+    this.#needsCertificate = requiresCertificate(settings);
+    this.#callers = new CallerIndex(settings, settings);
 
-    this.#warnIfOpen();
     metrics.add(() => [
       {
         name: "rate_limiter_access_rejected_total",
@@ -74,11 +67,9 @@ export class Access {
   }
 
   /** Replaces all callers. It applies to the next call, also on open connections. */
-  update({ access }: AccessSettings): void {
-    const wasOpen = this.#callers.isOpen;
-    this.#callers = new CallerIndex(access);
+  update(settings: AccessSettings): void {
+    this.#callers = new CallerIndex(settings, this.#exposure);
     this.#lastIdentified = new WeakMap();
-    if (!wasOpen) this.#warnIfOpen();
   }
 
   /** Returns the caller of a request with these headers. */
@@ -192,15 +183,6 @@ export class Access {
     } catch {
       return undefined;
     }
-  }
-
-  #warnIfOpen(): void {
-    if (!this.#callers.isOpen || this.#needsCertificate || isLoopback(this.#host)) return;
-    const calls = this.#callers.anonymous.may("hold") ? "check and refund" : "check";
-    this.#logger.warn(
-      { host: this.#host },
-      `access is not configured: every caller may ${calls} every key; see docs/access.md`,
-    );
   }
 }
 

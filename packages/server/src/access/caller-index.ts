@@ -1,12 +1,13 @@
 // The callers of the section `access`, arranged for the lookups of each call.
 
-import { type AccessSettings, hasOwnAccess, OPEN_GRANT } from "./access-settings.ts";
+import {
+  type AccessSettings,
+  type Exposure,
+  findAnonymousGrant,
+  hasOwnAccess,
+} from "./access-settings.ts";
 import { ANONYMOUS, type Caller, createCaller, includesPermission } from "./caller.ts";
 import { hashToken, isSameSecret } from "./token.ts";
-
-type AccessSection = NonNullable<AccessSettings["access"]>;
-
-const OPEN: AccessSection = { anonymous: OPEN_GRANT, callers: {}, isDefault: true };
 
 export class CallerIndex {
   /** Whether access is not configured. Then tokens are not read, and admin calls must come from this machine. */
@@ -17,18 +18,19 @@ export class CallerIndex {
   readonly #tokens: { readonly hash: string; readonly caller: Caller }[] = [];
   readonly #certificates: { readonly name: string; readonly caller: Caller }[] = [];
 
-  constructor(access: AccessSection = OPEN) {
-    const callers = Object.entries(access.callers);
-    const grantsForAll = access.anonymous === undefined ? [] : [access.anonymous];
-    this.isOpen = callers.length === 0 && !hasOwnAccess({ access });
-    this.allowsAnonymous = access.anonymous !== undefined;
+  constructor(settings: AccessSettings, exposure: Exposure) {
+    const callers = Object.entries(settings.access?.callers ?? {});
+    const anonymousGrant = findAnonymousGrant(settings, exposure);
+    const grantsForAll = anonymousGrant === undefined ? [] : [anonymousGrant];
+    this.isOpen = callers.length === 0 && !hasOwnAccess(settings);
+    this.allowsAnonymous = anonymousGrant !== undefined;
     this.anonymous = createCaller(ANONYMOUS, grantsForAll);
 
-    for (const [callerName, settings] of callers) {
-      const caller = createCaller(callerName, [settings, ...grantsForAll]);
-      if (includesPermission(settings.permissions, "read")) this.#readers.add(caller);
-      for (const hash of settings.tokenHash ?? []) this.#tokens.push({ hash, caller });
-      for (const name of settings.certificate ?? []) this.#certificates.push({ name, caller });
+    for (const [callerName, entry] of callers) {
+      const caller = createCaller(callerName, [entry, ...grantsForAll]);
+      if (includesPermission(entry.permissions, "read")) this.#readers.add(caller);
+      for (const hash of entry.tokenHash ?? []) this.#tokens.push({ hash, caller });
+      for (const name of entry.certificate ?? []) this.#certificates.push({ name, caller });
     }
   }
 

@@ -1,17 +1,29 @@
-// A caller and its permissions. No permission includes another, except that `admin` includes `read`.
+// A caller and its permissions. `hold` includes `reserve`, and `admin` includes `read`. No other includes another.
 
 /**
  * - `check`: check, peek and usage.
- * - `hold`: reserve, settle, extend and refund.
+ * - `reserve`: reserve, settle and extend. These give back only the units of the reservation itself.
+ * - `hold`: the same, and refund, which gives back any units of a key.
  * - `choose`: `plan` and `limits` in a request, beside the permission of its call.
  * - `reset`: reset and unblock. Together with `read`, it also allows these two in the admin API.
  * - `block`: block.
  * - `read`: the GET routes of the admin API.
  * - `admin`: the whole admin API.
  */
-export const PERMISSIONS = ["check", "hold", "choose", "reset", "block", "read", "admin"] as const;
+export const PERMISSIONS = [
+  "check",
+  "reserve",
+  "hold",
+  "choose",
+  "reset",
+  "block",
+  "read",
+  "admin",
+] as const;
 
 export type Permission = (typeof PERMISSIONS)[number];
+
+const INCLUDED: Partial<Record<Permission, Permission>> = { hold: "reserve", admin: "read" };
 
 /** Permissions, and the policies that they are for. */
 export interface Grant {
@@ -35,9 +47,7 @@ export function includesPermission(
   permissions: readonly Permission[],
   permission: Permission,
 ): boolean {
-  return (
-    permissions.includes(permission) || (permission === "read" && permissions.includes("admin"))
-  );
+  return permissions.some((granted) => granted === permission || INCLUDED[granted] === permission);
 }
 
 /** Creates a caller with the permissions of all grants together. */

@@ -23,6 +23,11 @@ const schema = {
 /** TLS is on if `tls.cert` is set. */
 export type TlsSettings = SectionOf<typeof schema>;
 
+/** Whether every call needs a client certificate. */
+export function requiresCertificate({ tls }: TlsSettings): boolean {
+  return tls.clientCa !== undefined && tls.clientCertificate !== "optional";
+}
+
 export const tlsFeature = {
   schema,
   complete: ({ tls }, loading) => ({ tls: checkPemFiles("tls", tls, loading) }),

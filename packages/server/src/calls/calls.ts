@@ -68,7 +68,7 @@ export const CALLS = {
     },
   }),
   reserve: defineCall({
-    permission: "hold",
+    permission: "reserve",
     input: reserveRequest,
     run(limiter, { ttl, waiter, awaitsPermit, newId, ...input }) {
       const options = { id: input.id, ttl: ttl === undefined ? undefined : toDuration(ttl) };
@@ -77,7 +77,7 @@ export const CALLS = {
     },
   }),
   settle: defineCall({
-    permission: "hold",
+    permission: "reserve",
     input: settleRequest,
     run(limiter, input) {
       // A list in JSON has null for undefined.
@@ -88,7 +88,7 @@ export const CALLS = {
     },
   }),
   extend: defineCall({
-    permission: "hold",
+    permission: "reserve",
     input: heldRequest,
     run: (limiter, input) => limiter.extend(toHeld(input)),
   }),

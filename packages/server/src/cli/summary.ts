@@ -3,6 +3,7 @@
 import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactUrl } from "tidegate/internal/options";
 import { summarizeLimits } from "tidegate-control";
+import { findAnonymousGrant } from "../access/access-settings.ts";
 import { type Grant, includesPermission } from "../access/caller.ts";
 import { formatDuration, formatNumber, formatPercent, listFirstNames } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
@@ -44,10 +45,12 @@ export function describePeers(
 
 /** Returns table rows about TLS and the callers; none if they are not configured. */
 export function describeAccess(
-  { access, tls }: Configuration,
+  configuration: Configuration,
   { onlyAdminPort = false } = {},
 ): TableRow[] {
-  const anonymous = access?.anonymous ? { anonymous: access.anonymous } : undefined;
+  const { access, tls } = configuration;
+  const anonymousGrant = access && findAnonymousGrant(configuration, configuration);
+  const anonymous = anonymousGrant && { anonymous: anonymousGrant };
   const grants = Object.entries<Grant>({ ...anonymous, ...access?.callers });
   const lines = grants
     .filter(([, { permissions }]) => !onlyAdminPort || includesPermission(permissions, "read"))

@@ -22,9 +22,9 @@ const CALLS = {
   peek: { method: "GetStatus", needed: "check", requestOf: singleOf },
   status: { method: "GetStatus", needed: "check", requestOf: singleOf },
   usage: { method: "GetUsage", needed: "check", requestOf: listOf },
-  reserve: { method: "Reserve", needed: "hold", requestOf: listOf },
-  settle: { method: "Settle", needed: "hold", requestOf: reservationOf },
-  extend: { method: "Extend", needed: "hold", requestOf: reservationOf },
+  reserve: { method: "Reserve", needed: "reserve", requestOf: listOf },
+  settle: { method: "Settle", needed: "reserve", requestOf: reservationOf },
+  extend: { method: "Extend", needed: "reserve", requestOf: reservationOf },
   refund: { method: "Refund", needed: "hold", requestOf: singleOf },
   reset: { method: "Reset", needed: "reset", requestOf: singleOf },
   block: {
@@ -134,7 +134,8 @@ for (const frontend of ["HTTP", "gRPC"]) {
         ...PERMISSIONS.map((permission) => ({
           token: `only-${permission}`,
           team: "a",
-          expected: permission === needed ? 200 : 403,
+          expected:
+            permission === needed || (permission === "hold" && needed === "reserve") ? 200 : 403,
         })),
         { token: "team-a", team: "a", expected: 200 },
         { token: undefined, team: "a", expected: 401 },
@@ -198,7 +199,7 @@ for (const frontend of ["HTTP", "gRPC"]) {
     assert.equal((await send("team-a", "check", singleOf("a"))).remaining, 100 - 1);
   });
 
-  test(`${frontend}: a check with an id needs "check", and settling it needs "hold"`, async (context) => {
+  test(`${frontend}: a check with an id needs "check", and settling it needs "reserve"`, async (context) => {
     const send = await start(context, frontend);
     const request = { ...singleOf("a"), id: "1" };
     assert.equal((await send("only-check", "check", request)).status, 200);
@@ -216,6 +217,27 @@ for (const frontend of ["HTTP", "gRPC"]) {
       assert.match(detail!, /"team-a" lacks the permission "hold" for the default policy/);
       assert.equal((await send("team-b", "refund", request)).status, 200);
     }
+  });
+
+  test(`${frontend}: without \`access\`, a stranger can settle, but cannot undo a count`, async (context) => {
+    const send = await start(context, frontend, { access: undefined as never, host: "0.0.0.0" });
+
+    const allowed = [];
+    for (const [route, { requestOf }] of Object.entries(CALLS)) {
+      const { status } = await send(undefined, route as Route, requestOf("a"));
+      if (status !== 401) allowed.push(route);
+    }
+    assert.deepEqual(allowed, [
+      "check",
+      "check-each",
+      "peek",
+      "status",
+      "usage",
+      "reserve",
+      "settle",
+      "extend",
+    ]);
+    assert.equal((await send(undefined, "check", { ...singleOf("a"), plan: "pro" })).status, 401);
   });
 
   test(`${frontend}: errors do not show the policies of other teams`, async (context) => {

@@ -7,6 +7,7 @@ import type { IncomingMessage } from "node:http";
 import { test } from "vitest";
 import type { Logger } from "../../../control/src/base/logger.ts";
 import { Access } from "../../src/access/access.ts";
+import { CallerIndex } from "../../src/access/caller-index.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { ProblemError } from "../../src/base/problem.ts";
 import type { Configuration } from "../../src/configuration.ts";
@@ -121,22 +122,33 @@ for (const { settings, remoteAddress = "127.0.0.1", headers, expected } of ADMIN
   });
 }
 
-test("the log warns once whenever other machines get open access", () => {
-  const log = createLogLines();
-  // This one listens only on this machine, and must not warn.
-  new Access(TEST_CONFIGURATION, createFakeLimiter(), contextWith(log));
-  const access = new Access(
-    { ...TEST_CONFIGURATION, ...WITHOUT_ACCESS },
-    createFakeLimiter(),
-    contextWith(log),
-  );
+const MUTUAL_TLS = { clientCa: "ca.pem", clientCertificate: "required" } as const;
+const OPTIONAL_TLS = { ...MUTUAL_TLS, clientCertificate: "optional" } as const;
 
-  const warningsSoFar = [WITHOUT_ACCESS, WITH_ACCESS, WITHOUT_ACCESS].map((settings) => {
-    access.update({ ...TEST_CONFIGURATION, ...settings });
-    return log.lines.length;
+for (const [settings, mayRefund] of [
+  [{ host: "127.0.0.1" }, true],
+  [{ host: "::" }, false],
+  [{ host: "10.0.0.1" }, false],
+  [{ host: "::", access: { callers: ACCESS.callers, isDefault: true } }, false],
+  [{ host: "::", tls: MUTUAL_TLS }, true],
+  [{ host: "::", tls: OPTIONAL_TLS }, false],
+] as const) {
+  test(`a caller without a token ${mayRefund ? "may" : "may not"} refund with ${JSON.stringify(settings)}`, () => {
+    const configuration = { ...TEST_CONFIGURATION, ...settings };
+    const { anonymous } = new CallerIndex(configuration, configuration);
+
+    assert.equal(anonymous.may("hold"), mayRefund);
+    assert.equal(anonymous.may("reserve"), true);
   });
+}
 
-  assert.deepEqual(warningsSoFar, [1, 1, 2]);
+test("a reloaded `host` allows no refunds, because the ports stay as they are", () => {
+  const settings = { ...TEST_CONFIGURATION, ...WITHOUT_ACCESS };
+  const access = new Access(settings, createFakeLimiter(), contextWith(createLogLines()));
+
+  access.update(TEST_CONFIGURATION);
+
+  assert.equal(access.identify({} as never, {}).may("hold"), false);
 });
 
 test("a revoked token fails at once on an open gRPC connection", async (context) => {

@@ -1,6 +1,7 @@
 // The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
 
 import { formatPeerAddress } from "tidegate/internal/options";
+import { findAnonymousGrant } from "../../access/access-settings.ts";
 import { ANONYMOUS, createCaller } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
@@ -137,8 +138,10 @@ function describePortVariables({ hasPortOption, addresses }: BannerFacts): strin
 }
 
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
-function formatCredentialFlags({ access, tls }: Configuration, policy: string): string {
-  const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
+function formatCredentialFlags(configuration: Configuration, policy: string): string {
+  const { access, tls } = configuration;
+  const grant = findAnonymousGrant(configuration, configuration);
+  const anonymous = createCaller(ANONYMOUS, grant ? [grant] : []);
   const hasTokens = Object.values(access?.callers ?? {}).some((caller) => caller.tokenHash?.length);
   // An optional certificate is left out if a token can identify the caller.
   const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);
