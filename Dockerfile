@@ -8,8 +8,8 @@
 #
 # With the command /bin/ratelimit, it runs in the place of envoyproxy/ratelimit: docs/coming-from/envoy-ratelimit.md.
 #
-# For the dashboard, add -p 127.0.0.1:8082:8082 -e TIDEGATE_ADMIN_TOKEN, with a token in that variable. To keep its
-# counts and changes without a Redis, add -v tidegate:/var/lib/tidegate.
+# For the dashboard, add -p 127.0.0.1:8082:8082, and open the link from `docker exec CONTAINER tidegate token show`.
+# To keep that token, and the counts and changes without a Redis, add -v tidegate:/var/lib/tidegate.
 
 FROM node:24-bookworm-slim AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends binutils
@@ -26,6 +26,8 @@ ENV PATH=/usr/bin
 # All addresses, IPv4 and IPv6.
 ENV TIDEGATE_HOST=::
 ENV TIDEGATE_DATA_DIRECTORY=/var/lib/tidegate
+# The admin token is in /var/lib/tidegate/admin-token.
+ENV XDG_STATE_HOME=/var/lib
 VOLUME /var/lib/tidegate
 WORKDIR /etc/tidegate
 USER 65532:65532

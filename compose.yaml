@@ -6,7 +6,9 @@
 #   docker compose down --volumes    stop all and delete the data
 #
 # Only this machine reaches the ports. The limits are in deploy/compose/tidegate.yaml; the services reload it.
-# To see and change limits, open http://127.0.0.1:8082 and enter the token tidegate-trial-token.
+# To see and change limits, open the link that tidegate-1 prints at its start. This prints it again:
+#
+#   docker compose exec tidegate-1 tidegate token show
 
 name: tidegate
 
@@ -30,15 +32,15 @@ x-tidegate: &tidegate
   # Longer than drain.timeout, so that calls in flight can finish.
   stop_grace_period: 15s
   environment:
-    # The default is public. For more than a trial: export TIDEGATE_ADMIN_TOKEN=$(tidegate token new)
-    TIDEGATE_ADMIN_TOKEN: &token ${TIDEGATE_ADMIN_TOKEN:-tidegate-trial-token}
-    # For commands: docker compose exec tidegate-1 tidegate explain api load:1
-    TIDEGATE_TOKEN: *token
+    # Optional. Without it, the services create a token.
+    TIDEGATE_ADMIN_TOKEN: ${TIDEGATE_ADMIN_TOKEN:-}
     # Valkey keeps the changes.
     TIDEGATE_DATA_DIRECTORY: ""
   volumes:
     # The directory: if an editor replaces a file, a mount of that file keeps the old one.
     - ./deploy/compose:/etc/tidegate:ro
+    # Both services have the same admin token.
+    - token:/var/lib/tidegate
   depends_on:
     valkey: { condition: service_healthy }
 
@@ -47,6 +49,7 @@ services:
     <<: *tidegate
     build: .
     pull_policy: build
+    command: serve --banner
     ports: ["127.0.0.1:8080:8080", "127.0.0.1:8081:8081", "127.0.0.1:8082:8082"]
 
   tidegate-2:
@@ -118,6 +121,7 @@ services:
       tidegate-2: { condition: service_healthy }
 
 volumes:
+  token:
   valkey:
   prometheus:
   grafana:

@@ -1,6 +1,9 @@
 // Runs before each test file.
 
 import { afterAll, beforeEach, vi } from "vitest";
+import { TOKEN_ENVIRONMENT } from "./admin-token.ts";
+
+Object.assign(process.env, TOKEN_ENVIRONMENT);
 
 // A test may replace `console.warn`.
 const { warn } = console;

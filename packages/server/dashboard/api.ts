@@ -69,6 +69,16 @@ export function signIn(token: string) {
   location.reload();
 }
 
+/** Signs in if the URL is a link from the service's banner. The token leaves the address bar and the tab's history. */
+export function signInByLink(): boolean {
+  const token = new URLSearchParams(location.hash.slice(1)).get("token");
+  if (!location.hash.startsWith("#token=") || !token) return false;
+
+  history.replaceState(null, "", "#/");
+  signIn(token);
+  return true;
+}
+
 export function signOut() {
   sessionStorage.removeItem(TOKEN_STORAGE_KEY);
   location.reload();

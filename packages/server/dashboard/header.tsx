@@ -10,15 +10,12 @@ const MENU = [
   { page: "nodes", label: "Nodes" },
   { page: "changes", label: "Changes" },
 ];
-const LOCAL_ONLY =
-  "Only browsers on the dashboard's machine have access. Set TIDEGATE_ADMIN_TOKEN to sign in from elsewhere.";
 
 /** The id of a denial, alone or as the URN that a response has. */
 const DENIAL_ID = /^(?:urn:tidegate:denial:)?(?<id>tgd_\S+)$/;
 
 export function Header({ page, isOnline }: { page: string; isOnline: boolean }) {
   const { caller, deployment } = useService().status;
-  const isLocal = !hasToken() && caller === "local";
 
   return (
     <header>
@@ -39,9 +36,7 @@ export function Header({ page, isOnline }: { page: string; isOnline: boolean }) 
       <SearchForm />
       <div class="actions caller">
         <span class={`badge ${isOnline ? "good" : "bad"}`}>{isOnline ? "live" : "offline"}</span>
-        <span class="muted" title={isLocal ? LOCAL_ONLY : undefined}>
-          {isLocal ? "Local access only" : `Signed in as ${caller}`}
-        </span>
+        <span class="muted">Signed in as {caller}</span>
         {hasToken() && (
           <button type="button" onClick={signOut}>
             Sign out

@@ -4,7 +4,7 @@ import { type FunctionComponent, render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { ServiceStatus } from "../src/node/reports/status-resources.ts";
 import type { ChangeEntry, PolicyList } from "../src/node/resources.ts";
-import { isAccessProblem } from "./api.ts";
+import { isAccessProblem, signInByLink } from "./api.ts";
 import { FormButton } from "./components/form-button.tsx";
 import { Loading, PageHead } from "./components/layout.tsx";
 import { withLocalTimes } from "./format.ts";
@@ -117,4 +117,6 @@ function SavedToast({ change, onDismiss }: { change: ChangeEntry; onDismiss: () 
   );
 }
 
-render(<Dashboard />, document.body);
+// A link that is pasted into an open tab changes only the fragment, and does not load the page again.
+addEventListener("hashchange", signInByLink);
+if (!signInByLink()) render(<Dashboard />, document.body);

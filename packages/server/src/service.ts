@@ -6,6 +6,7 @@ import type { AnyStore, Timer } from "tidegate/internal";
 import { createQueue, type Logger, systemTimers, type Timers, within } from "tidegate-control/base";
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
+import { createToken } from "./access/token.ts";
 import type { Configuration } from "./configuration.ts";
 import { type Reloaded, Reloader } from "./configuration-reload.ts";
 import type { Frontend, FrontendContext, OpenFrontend } from "./frontends/frontend.ts";
@@ -24,6 +25,8 @@ export interface Service {
   readonly addresses: Readonly<
     Record<"http" | "grpc" | "admin", Address> & Partial<Record<FrontendName | "peers", Address>>
   >;
+  /** The token for the dashboard and the admin API. Undefined if the configuration names an admin or a reader. */
+  readonly adminToken: string | undefined;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for
    * the counts of the peers. False while it waits for its first limits by xDS, and once it drains.
@@ -56,6 +59,8 @@ export interface ServicePorts {
   readonly clock?: Clock;
   /** The timer of the limiter. */
   readonly timer?: Timer;
+  /** Returns the admin token, if the configuration names no admin. By default, each start has a new one. */
+  readonly openAdminToken?: (logger: Logger) => string;
 }
 
 /**
@@ -116,6 +121,9 @@ export async function startWithFrontends(
   let drained: Promise<void> | undefined;
   return {
     addresses,
+    get adminToken() {
+      return context.access.localToken;
+    },
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
     async reload(loaded) {
@@ -152,7 +160,10 @@ class OpenResources {
 /** Opens the parts that the frontends use. */
 async function openContext(
   configuration: Configuration,
-  nodeOptions: ServicePorts & { readonly onlyWatches: boolean },
+  {
+    openAdminToken = createToken,
+    ...nodeOptions
+  }: ServicePorts & { readonly onlyWatches: boolean },
   infrastructure: Infrastructure,
   resources: OpenResources,
 ): Promise<FrontendContext> {
@@ -176,7 +187,7 @@ async function openContext(
     readiness,
     secure,
     tracing,
-    access: new Access(configuration, limiter, infrastructure),
+    access: new Access(configuration, limiter, infrastructure, () => openAdminToken(logger)),
     unexpected: createFaultLog(logger, timers),
     httpRoutes: {},
     grpcServices: [],

@@ -121,7 +121,7 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
 
   const service = await serve(context, directory);
   writeFileSync(file, fileWithCapacity(20));
-  // The saved change wins over the file. "local" is the name of a caller without a token.
+  // The saved change wins over the file. "local" is the name of the caller with the local token.
   await service.untilProblemsMatch(
     /policy api was edited in the file, but a change by local replaces it/,
   );

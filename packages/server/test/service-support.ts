@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type Decision, fixedWindow, tokenBucket } from "tidegate";
 import type { Policy } from "tidegate/internal";
+import { ADMIN_TOKEN, AS_ADMIN } from "tidegate-test-support/admin-token";
 import { eventually } from "tidegate-test-support/eventually";
 import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
 import type { Scope } from "tidegate-test-support/suite-scope";
@@ -76,7 +77,11 @@ export async function startTestService(
 ): Promise<{ service: Service; log: LogLines; http: HttpClient; grpc: GrpcClient }> {
   const log = createLogLines();
   const configuration = { ...TEST_CONFIGURATION, ...overrides };
-  const service = await startService(configuration, { logger: log, ...ports });
+  const service = await startService(configuration, {
+    logger: log,
+    openAdminToken: () => ADMIN_TOKEN,
+    ...ports,
+  });
   const grpc = createGrpcClient(service.addresses.grpc.port);
   context.onTestFinished(async () => {
     grpc.close();
@@ -101,12 +106,13 @@ export type HttpClient = (
 ) => Promise<HttpAnswer>;
 
 /** Sends over loopback. A body that is neither string nor bytes goes as JSON. */
-export function createHttpClient(port: number): HttpClient {
+export function createHttpClient(port: number, commonHeaders = {}): HttpClient {
   return (method, path, body, options = {}) => {
     const isRaw = body === undefined || typeof body === "string" || Buffer.isBuffer(body);
     const payload = isRaw ? body : JSON.stringify(body);
     const headers = {
       ...(payload === undefined ? {} : { "content-type": "application/json" }),
+      ...commonHeaders,
       ...options.headers,
     };
 
@@ -131,6 +137,9 @@ export function createHttpClient(port: number): HttpClient {
     });
   };
 }
+
+/** Like createHttpClient(), with the local admin token. */
+export const createAdminClient = (port: number) => createHttpClient(port, AS_ADMIN);
 
 function parseJsonOrUndefined(text: string): unknown {
   try {

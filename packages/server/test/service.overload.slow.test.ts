@@ -18,7 +18,7 @@ import { systemTimers } from "../../control/src/base/timers.ts";
 import { settled } from "../../tidegate/test/support/manual-timer.ts";
 import { FLOOD_CLIENTS } from "./frontends/flood-clients.ts";
 import {
-  createHttpClient,
+  createAdminClient,
   createManualTimers,
   startTestService,
   until,
@@ -210,7 +210,7 @@ test("trap 25: shed calls are denials with their own source, and are counted and
     !allowed && retryAfterMs === 1_000 && source === "overload";
   assert.equal(JSON.parse(body).decisions.filter(isShed).length, shed);
 
-  const admin = createHttpClient(service.addresses.admin.port);
+  const admin = createAdminClient(service.addresses.admin.port);
   const series = readSeries((await admin("GET", "/metrics")).text);
   assert.equal(series.get('rate_limiter_shed_total{kind="calls"}'), shed);
   assert.equal(

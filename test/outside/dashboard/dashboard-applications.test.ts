@@ -12,6 +12,7 @@ import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
+import { AS_ADMIN } from "tidegate-test-support/admin-token";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
@@ -115,7 +116,9 @@ async function assertDashboardIsNoNode(page: Page, adminPort: number): Promise<v
   await see(page.getByRole("region", { name: "shop" }), /^shop@/);
   await see(page, /^1 node, as seen by/);
   assert.doesNotMatch(await scrape(adminPort), /policy="|active_clients/);
-  const history = await fetch(`http://127.0.0.1:${adminPort}/admin/v1/history`);
+  const history = await fetch(`http://127.0.0.1:${adminPort}/admin/v1/history`, {
+    headers: AS_ADMIN,
+  });
   assert.doesNotMatch(await history.text(), /Node (?!shop@)\S+ started/);
   assert.match(await runCommand(adminPort, "nodes"), /revision \d+, dashboard\n/);
   await assertUsable(page);

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
+import { ADMIN_TOKEN, AS_ADMIN } from "tidegate-test-support/admin-token";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { afterAll, beforeAll, type TestContext } from "vitest";
@@ -51,8 +52,19 @@ export async function openDashboard(
     assert.deepEqual(problems, []);
   });
 
+  // Signs in, as the banner's link does. A service with its own admins rejects that token, and asks for another.
+  if (await acceptsLocalToken(base)) {
+    await page.goto(`${base}#token=${ADMIN_TOKEN}`, { waitUntil: "commit" });
+    await see(page, "Signed in as local");
+    await page.goto("about:blank");
+  }
   await page.goto(`${base}#/${path}`);
   return page;
+}
+
+async function acceptsLocalToken(base: string): Promise<boolean> {
+  const { ok } = await fetch(`${base}admin/v1/changes`, { headers: AS_ADMIN });
+  return ok;
 }
 
 /** Returns a list that grows by each error of the page, and by each request that leaves `base`. */
@@ -144,7 +156,7 @@ export async function check(node: TidegateProcess, key: string, cost = 1, policy
 export async function admin<T>(node: TidegateProcess, path: string, body?: object): Promise<T> {
   const response = await fetch(`http://127.0.0.1:${node.adminPort}/admin/v1/${path}`, {
     method: body ? "PUT" : "GET",
-    headers: { "content-type": "application/json" },
+    headers: { ...AS_ADMIN, "content-type": "application/json" },
     body: body ? JSON.stringify({ reason: "by the API", ...body }) : null,
   });
   const text = await response.text();

@@ -25,7 +25,7 @@ async function serveExamples(t: TestContext, directory: string): Promise<number>
 
   return eventually(() => {
     // The banner names the port that the system chose.
-    const found = /:(\d+) \(dashboard\)/.exec(service.stdout());
+    const found = /:(\d+)\/#token=\S+ \(dashboard\)/.exec(service.stdout());
     assert.ok(found, service.stderr());
     return Number(found[1]);
   });

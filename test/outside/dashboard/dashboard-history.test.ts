@@ -173,7 +173,7 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
       assert.deepEqual(await page.locator(".u-value").allInnerTexts(), values),
     );
 
-  await see(page, "Local access only");
+  await see(page, "Signed in as local");
   await legendIs("About 20 s behind", "", "");
   assert.equal(await page.locator("h2").first().innerText(), "Limited now");
 

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
+import { AS_ADMIN } from "tidegate-test-support/admin-token";
 import { test } from "vitest";
 import { openDashboard, press, save, see, startNode, visit } from "./dashboard-browser.ts";
 
@@ -23,7 +24,7 @@ async function addOverrides(adminPort: number): Promise<void> {
     }));
     const { status } = await fetch(url, {
       method: "PATCH",
-      headers: { "content-type": "application/json" },
+      headers: { ...AS_ADMIN, "content-type": "application/json" },
       body: JSON.stringify({ set, reason: "nightly sync", author: "billing" }),
     });
     assert.equal(status, 200);

@@ -125,7 +125,7 @@ test("the page that Grafana opens is the dashboard", () => {
   assert.equal(services.grafana!.environment!.GF_USERS_HOME_PAGE, `/d/${uid}`);
 });
 
-test("the services accept their settings: checks are open, and there is an admin", () => {
+test("the services accept their settings, and have no token that others know", () => {
   const file = "deploy/compose/tidegate.yaml";
   const check = spawnSync(process.execPath, [TIDEGATE_COMMAND, "config", "check", file], {
     env: services["tidegate-1"]!.environment,
@@ -134,8 +134,6 @@ test("the services accept their settings: checks are open, and there is an admin
   });
 
   assert.equal(check.status, 0, check.stderr);
-  assert.match(
-    check.stdout,
-    /anonymous: check, reserve for all.*\n +admin: check, reserve, hold, .*admin/,
-  );
+  assert.doesNotMatch(check.stdout, /admin:/);
+  assert.equal(services["tidegate-1"]!.command, "serve --banner");
 });

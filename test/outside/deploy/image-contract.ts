@@ -184,6 +184,19 @@ test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0
   assert.equal((await runToEnd(image.healthCheck)).code, 1);
 });
 
+test("a command in the container finds the admin token, which strangers need too", async (t) => {
+  const options = { volume: mkdtempSync(join(directory, "volume-")) };
+  await serve(t, options);
+
+  assert.equal((await runToEnd(["tidegate", "policy", "list"], options)).code, 0);
+  assert.match(
+    (await runToEnd(["tidegate", "token", "show"], options)).output,
+    /:8082\/#token=tg_/,
+  );
+  // Without the volume, a command has no token.
+  assert.equal((await runToEnd(["tidegate", "policy", "list"])).code, 2);
+});
+
 test("the volume keeps a block for the next container, also with a token and tracing", async (t) => {
   const token = (await runToEnd(["tidegate", "token", "new"])).output.split("\n", 1)[0]!;
   const environment = {

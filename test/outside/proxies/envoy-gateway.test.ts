@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { parseDuration } from "tidegate/internal/options";
+import { AS_ADMIN } from "tidegate-test-support/admin-token";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
@@ -76,7 +77,9 @@ test("the command of the image follows Envoy Gateway", async (t) => {
   assert.equal((await service.counts())[`over_limit{${labels}}`], 1);
   // The page quotes the name of the policy, without the hash at its end.
   const name = /`(default-eg-http\S+)`/.exec(read(PAGE))![1]!;
-  const status = await (await fetch(`${service.url("admin")}/admin/v1/status`)).text();
+  const status = await (
+    await fetch(`${service.url("admin")}/admin/v1/status`, { headers: AS_ADMIN })
+  ).text();
   assert.match(status, new RegExp(`"${name}[\\da-f]{8}".*"key":"ann"`));
 
   // The limits outlast an unreadable update, and the end of the xDS server.
@@ -117,7 +120,9 @@ test("the settings of the page work, and need their certificates", async (t) => 
     const service = await startTidegate(JSON.stringify({ envoy: edited }));
     t.onTestFinished(service.stop);
     return async () =>
-      (await fetch(`http://127.0.0.1:${service.adminPort}/admin/v1/status`)).text();
+      (
+        await fetch(`http://127.0.0.1:${service.adminPort}/admin/v1/status`, { headers: AS_ADMIN })
+      ).text();
   };
 
   for (const { xds, expected } of [

@@ -11,4 +11,15 @@ export interface UpgradeStep {
   readonly after: string;
 }
 
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  {
+    changelog: "Open the link that the banner or `tidegate token show` prints",
+    file: "test/outside/dashboard/dashboard-browser.ts",
+    before: "  await page.goto(",
+    after: `  const { readFileSync } = await import("node:fs");
+  const token = readFileSync(process.env.XDG_STATE_HOME + "/tidegate/admin-token", "utf8").trim();
+  await page.goto(base + "#token=" + token, { waitUntil: "commit" });
+  await see(page, "Signed in as local");
+  await page.goto(`,
+  },
+];

@@ -26,6 +26,19 @@ const SAMPLED_TRACE = `traceparent:00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
 
 type FindBlock = (text: string) => string;
 
+async function assertLocalTokenWorks(terminal: Terminal, block: FindBlock): Promise<void> {
+  await terminal.start("tidegate serve", ADMIN_PORT);
+  const status = "curl -fsS localhost:8082/admin/v1/status";
+  await assert.rejects(terminal.run(status), /error: 401/);
+
+  const token = (await terminal.run(block("token show"))).trim();
+  assert.match(
+    await terminal.run(`${status} -H "authorization: Bearer ${token}"`),
+    /"caller":"local"/,
+  );
+  await terminal.stop();
+}
+
 async function assertAdminCallsNeedToken(terminal: Terminal, block: FindBlock): Promise<void> {
   await terminal.start(block("token new"), ADMIN_PORT);
   await eventually(async () => assert.match(await terminal.run(LOGIN), /"allowed":true/));
@@ -50,6 +63,7 @@ async function assertCommandCallsOverTls(terminal: Terminal, block: FindBlock): 
 
 test("an admin token protects admin calls, and a command calls over TLS", { tags: "long" }, () =>
   followPage("docs/access.md", async (terminal, block) => {
+    await assertLocalTokenWorks(terminal, block);
     await assertAdminCallsNeedToken(terminal, block);
     await assertCommandCallsOverTls(terminal, block);
   }),

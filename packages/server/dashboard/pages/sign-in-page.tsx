@@ -18,6 +18,10 @@ export function SignInPage({ problem }: { problem: Problem }) {
           title="Sign in"
           note="Enter a token with the read or admin permission. Only this tab stores it."
         />
+        <p class="muted">
+          If you have not configured one, run <code>tidegate token show</code> on the service's
+          machine.
+        </p>
         {(hasToken() || problem.status === 403) && <ProblemNotice problem={problem} />}
         <label>
           Token

@@ -1,7 +1,7 @@
 // Identifies callers, and rejects calls without the permission. It never logs a token or puts one into an error.
 //
-// A caller is known by its token, or else by its client certificate, or else it is anonymous. A service whose access is
-// not configured is "open": it reads no tokens, and takes admin calls only from its own machine.
+// A caller is known by its token, or else by its client certificate, or else it is anonymous. An admin always has
+// credentials: a proxy on this machine makes a stranger's request look like a local one.
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -13,13 +13,13 @@ import type { ConnectionBudget } from "../net/connection-budget.ts";
 import { by } from "../telemetry/exposition.ts";
 import type { Infrastructure } from "../telemetry/infrastructure.ts";
 import type { AccessSettings, Exposure } from "./access-settings.ts";
-import { type Caller, createCaller, LOCAL, PERMISSIONS, type Permission } from "./caller.ts";
+import type { Caller, Permission } from "./caller.ts";
 import { CallerIndex } from "./caller-index.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { Rejections } from "./rejections.ts";
-import { isCrossOrigin, whyNotLocal } from "./request-origin.ts";
+import { isCrossOrigin } from "./request-origin.ts";
 import { requiresCertificate } from "./tls-settings.ts";
-import { isSameSecret } from "./token.ts";
+import { createToken, isSameSecret } from "./token.ts";
 
 type Headers = { readonly authorization?: string | undefined };
 
@@ -32,8 +32,6 @@ interface Identified {
 const NO_POLICY = "";
 const ANY_KEY = "";
 
-const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
-
 /** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
 export class Access {
   readonly #rejections = new Rejections();
@@ -42,20 +40,29 @@ export class Access {
   readonly #budget: Pick<ConnectionBudget, "trust">;
   readonly #exposure: Exposure;
   readonly #needsCertificate: boolean;
+  readonly #openLocalToken: () => string;
   #callers: CallerIndex;
   /** This cache saves hashing the token of each call. */
   #lastIdentified = new WeakMap<Socket, Identified>();
 
+  /** @param openLocalToken returns the admin token for settings that name no admin. It is called once at most. */
   constructor(
     settings: AccessSettings & Exposure,
     limiter: Pick<Limiter, "describe">,
     { budget, metrics }: Infrastructure,
+    openLocalToken: () => string = createToken,
   ) {
     this.#limiter = limiter;
     this.#budget = budget;
     this.#exposure = settings;
     this.#needsCertificate = requiresCertificate(settings);
-    this.#callers = new CallerIndex(settings, settings);
+
+    let localToken: string | undefined;
+    this.#openLocalToken = () => {
+      localToken ??= openLocalToken();
+      return localToken;
+    };
+    this.#callers = new CallerIndex(settings, settings, this.#openLocalToken);
 
     metrics.add(() => [
       {
@@ -66,16 +73,21 @@ export class Access {
     ]);
   }
 
+  /** Undefined if the settings name an admin or a reader. */
+  get localToken(): string | undefined {
+    return this.#callers.localToken;
+  }
+
   /** Replaces all callers. It applies to the next call, also on open connections. */
   update(settings: AccessSettings): void {
-    this.#callers = new CallerIndex(settings, this.#exposure);
+    this.#callers = new CallerIndex(settings, this.#exposure, this.#openLocalToken);
     this.#lastIdentified = new WeakMap();
   }
 
   /** Returns the caller of a request with these headers. */
   identify(socket: Socket, headers: Headers): Caller {
     const { isOpen, anonymous } = this.#callers;
-    if (isOpen && !this.#needsCertificate) {
+    if (isOpen && !this.#needsCertificate && headers.authorization === undefined) {
       this.#budget.trust(socket, RANK.anonymous);
       return anonymous;
     }
@@ -84,7 +96,7 @@ export class Access {
     const last = this.#lastIdentified.get(socket);
     if (last !== undefined && isSameSecret(last.authorization, authorization)) return last.caller;
 
-    const token = isOpen ? undefined : readBearerToken(authorization);
+    const token = readBearerToken(authorization);
     const caller = this.#authenticate(token, certificateNames(socket));
     this.#lastIdentified.set(socket, { authorization, caller });
     this.#budget.trust(socket, caller === anonymous ? RANK.anonymous : RANK.named);
@@ -117,32 +129,23 @@ export class Access {
 
   /** Returns the caller of an admin request, if it has the permission `read` or `admin` for at least one policy. */
   admin(request: IncomingMessage): Caller {
-    const { isOpen, readers } = this.#callers;
     const caller = this.identify(request.socket, request.headers);
+    const hasToken = readBearerToken(request.headers.authorization ?? "") !== undefined;
 
-    // A page of another origin does not have the token, but the browser lends it its address and its certificate.
-    const usedToken = !isOpen && readBearerToken(request.headers.authorization ?? "") !== undefined;
-    if (!usedToken && isCrossOrigin(request)) {
+    if (!this.#callers.readers.has(caller)) {
+      const hasUnknownToken = hasToken && caller === this.#callers.anonymous;
+      if (hasUnknownToken) throw this.#rejections.unknownToken();
+      throw this.#rejections.notAdmin(this.#callers, caller, request);
+    }
+
+    // A page of another origin does not have the token, but the browser lends it its certificate.
+    if (!hasToken && isCrossOrigin(request)) {
       throw this.#rejections.reject(
         "forbidden",
         "Cross-origin requests to the admin API are not allowed.",
       );
     }
-
-    if (readers.has(caller)) return caller;
-    if (isOpen) return this.#requireLocalAdmin(request);
-    throw this.#rejections.notAdmin(this.#callers, caller, request);
-  }
-
-  #requireLocalAdmin(request: IncomingMessage): Caller {
-    const reason = whyNotLocal(request);
-    if (reason === undefined) return LOCAL_ADMIN;
-
-    throw this.#rejections.reject(
-      "forbidden",
-      `Until access is configured, admin calls must come from the service's own machine, but this one ${reason}. ` +
-        "Start the service with a token in TIDEGATE_ADMIN_TOKEN, and send that token.",
-    );
+    return caller;
   }
 
   /**
@@ -159,10 +162,7 @@ export class Access {
     if (token !== undefined) {
       const caller = this.#callers.findByToken(token);
       if (caller !== undefined) return caller;
-      throw this.#rejections.reject(
-        "unauthenticated",
-        "The token is unknown; it may have been revoked.",
-      );
+      if (!this.#callers.isOpen) throw this.#rejections.unknownToken();
     }
 
     const caller = names === undefined ? undefined : this.#callers.findByCertificate(names);

@@ -6,19 +6,30 @@ import {
   findAnonymousGrant,
   hasOwnAccess,
 } from "./access-settings.ts";
-import { ANONYMOUS, type Caller, createCaller, includesPermission } from "./caller.ts";
+import {
+  ANONYMOUS,
+  type Caller,
+  createCaller,
+  includesPermission,
+  LOCAL,
+  PERMISSIONS,
+} from "./caller.ts";
 import { hashToken, isSameSecret } from "./token.ts";
 
+const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
+
 export class CallerIndex {
-  /** Whether access is not configured. Then tokens are not read, and admin calls must come from this machine. */
+  /** Whether access is not configured. Then an unknown token is ignored, as it may be meant for a backend. */
   readonly isOpen: boolean;
   readonly allowsAnonymous: boolean;
   readonly anonymous: Caller;
+  /** The token of the caller "local". Undefined if the settings name an admin or a reader. */
+  readonly localToken: string | undefined;
   readonly #readers = new Set<Caller>();
   readonly #tokens: { readonly hash: string; readonly caller: Caller }[] = [];
   readonly #certificates: { readonly name: string; readonly caller: Caller }[] = [];
 
-  constructor(settings: AccessSettings, exposure: Exposure) {
+  constructor(settings: AccessSettings, exposure: Exposure, openLocalToken: () => string) {
     const callers = Object.entries(settings.access?.callers ?? {});
     const anonymousGrant = findAnonymousGrant(settings, exposure);
     const grantsForAll = anonymousGrant === undefined ? [] : [anonymousGrant];
@@ -32,6 +43,11 @@ export class CallerIndex {
       for (const hash of entry.tokenHash ?? []) this.#tokens.push({ hash, caller });
       for (const name of entry.certificate ?? []) this.#certificates.push({ name, caller });
     }
+
+    if (this.#readers.size === 0) {
+      this.localToken = openLocalToken();
+      this.#readers.add(LOCAL_ADMIN);
+    }
   }
 
   /** The callers that have the permission `read` or `admin` for at least one policy. */
@@ -40,6 +56,9 @@ export class CallerIndex {
   }
 
   findByToken(token: string): Caller | undefined {
+    if (this.localToken !== undefined && isSameSecret(this.localToken, token)) return LOCAL_ADMIN;
+    if (this.isOpen) return undefined;
+
     const sentHash = hashToken(token);
     // All hashes are compared, so the time does not reveal which one matched.
     const [match] = this.#tokens.filter(({ hash }) => isSameSecret(hash, sentHash));

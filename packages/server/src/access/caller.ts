@@ -40,7 +40,7 @@ export interface Caller {
 
 /** The name of callers without credentials. */
 export const ANONYMOUS = "anonymous";
-/** The name of an admin on the loopback, if access is not configured. */
+/** The name of the caller with the token that the service creates if no admin is configured. */
 export const LOCAL = "local";
 
 export function includesPermission(

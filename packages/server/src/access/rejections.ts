@@ -38,6 +38,10 @@ export class Rejections {
     return new TokenNeeded(reason);
   }
 
+  unknownToken(): ProblemError {
+    return this.reject("unauthenticated", "The token is unknown; it may have been revoked.");
+  }
+
   /** For a caller without the permission for the policy that would decide its request. */
   lacksPolicy(
     callers: CallerIndex,
@@ -55,9 +59,9 @@ export class Rejections {
 
   /** For a caller that may not use the admin API at all. */
   notAdmin(callers: CallerIndex, caller: Caller, request: IncomingMessage): ProblemError {
-    if (callers.readers.size === 0 && caller.name === ANONYMOUS) {
+    if (callers.localToken !== undefined && caller.name === ANONYMOUS) {
       return this.lacksToken(
-        "The access section of the configuration defines no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
+        "This call needs the admin token, which `tidegate token show` prints on the service's machine.",
       );
     }
 
@@ -72,11 +76,9 @@ export class Rejections {
   #lacksPermission(callers: CallerIndex, caller: Caller, permission: string): ProblemError {
     const need = `This call needs the permission ${permission}.`;
 
-    // A service whose access is not configured reads no token, so sending one is no remedy.
+    // Without configured callers, the only token is the admin's, which an application should not get.
     if (callers.isOpen) {
-      const remedy =
-        "Grant it under access in the configuration file. The dashboard and tidegate top will then need a token, " +
-        "so set TIDEGATE_ADMIN_TOKEN too. See docs/access.md.";
+      const remedy = "Grant it under access in the configuration file. See docs/access.md.";
       return this.reject("unauthenticated", `${need} ${remedy}`);
     }
     if (caller.name === ANONYMOUS) return this.lacksToken(need);

@@ -1,6 +1,12 @@
 // Tokens and their hashes. A token is random and long, so a fast hash without a salt protects it.
 
 import { hash } from "node:crypto";
+import { drawBytes } from "tidegate-control/base";
+
+export function createToken(): string {
+  // The prefix lets scanners find a leaked token.
+  return `tg_${drawBytes(24).toString("base64url")}`;
+}
 
 /** Returns the hash as a configuration has it: "sha256:" and 64 hexadecimal digits. */
 export function hashToken(token: string): string {

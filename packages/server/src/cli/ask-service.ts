@@ -17,6 +17,8 @@ export interface ServiceRequest {
   readonly json?: object;
   /** Sends no credentials, and accepts any certificate, as the probes of Kubernetes do. */
   readonly isProbe?: boolean;
+  /** The token to send if the environment has no credentials. */
+  readonly defaultToken?: string | undefined;
 }
 
 /** A response of a server, which may turn out not to be Tidegate. */
@@ -34,7 +36,7 @@ export async function askService(
   context: Context,
   url: string,
   path: string,
-  { method, json, isProbe }: ServiceRequest = {},
+  { method, json, isProbe, defaultToken }: ServiceRequest = {},
 ): Promise<ServiceResponse> {
   const base = readUrl(url)?.href.replace(/\/+$/, "");
   if (base === undefined) {
@@ -42,7 +44,7 @@ export async function askService(
     throw new CommandError(`--url must be ${expected}, got "${redactUrl(url)}"`);
   }
 
-  const credentials = isProbe ? PROBE_CREDENTIALS : readCredentials(context);
+  const credentials = isProbe ? PROBE_CREDENTIALS : readCredentials(context, defaultToken);
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const body = json === undefined ? undefined : JSON.stringify(json);
   const headers = { ...contentHeaders(body), ...credentials.headers };

@@ -6,6 +6,8 @@ import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
 import { HAS_PLACEHOLDER, hasPlaceholder } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
+import { ADMIN_TOKEN_VARIABLE } from "../access/environment-tokens.ts";
+import { readLocalToken } from "../access/local-token.ts";
 import { CommandError, type Context } from "./context.ts";
 
 /** The token of a client as a header, and its certificates in PEM. */
@@ -22,13 +24,25 @@ export interface Credentials {
 /** The variable that names the file for each option of TLS. */
 const FILE_VARIABLES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
 
-/** @throws CommandError if the credentials cannot be used. */
-export function readCredentials(context: Context): Credentials {
-  return { headers: readTokenHeader(context), tls: readTlsFiles(context) };
+/**
+ * @param defaultToken is sent if the environment has neither a token nor a client certificate.
+ * @throws CommandError if the credentials cannot be used.
+ */
+export function readCredentials(context: Context, defaultToken?: string): Credentials {
+  const tls = readTlsFiles(context);
+  const ownToken = context.environment.TIDEGATE_TOKEN?.trim();
+  const token = ownToken || (tls.cert === undefined ? defaultToken : undefined);
+  return { headers: toTokenHeader(token ?? ""), tls };
 }
 
-function readTokenHeader({ environment }: Context): Credentials["headers"] {
-  const token = environment.TIDEGATE_TOKEN?.trim() ?? "";
+/** Returns the admin token of a service on this machine, if this user may read it. */
+export function findAdminToken({ environment }: Context): string | undefined {
+  // Root can read the token of the systemd unit, which matters more than one that is left from a trial.
+  const systemToken = readLocalToken({ XDG_STATE_HOME: "/var/lib", ...environment });
+  return environment[ADMIN_TOKEN_VARIABLE]?.trim() || systemToken || readLocalToken(environment);
+}
+
+function toTokenHeader(token: string): Credentials["headers"] {
   if (hasPlaceholder(token)) {
     throw new CommandError(`TIDEGATE_TOKEN ${HAS_PLACEHOLDER}; set it to the token itself`);
   }

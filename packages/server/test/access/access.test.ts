@@ -1,6 +1,5 @@
-// Who may use the admin API, and what happens when the callers change. Without an `access` section, only a direct
-// request from this machine is let in, as the caller "local". With one, a request needs the token of an admin. In both
-// cases the service here listens on all interfaces.
+// Who may use the admin API, and what happens when the callers change. If the settings name no admin, a request needs
+// the local token, wherever it comes from. Otherwise, it needs the token of one of those admins.
 
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
@@ -29,6 +28,8 @@ const ACCESS: NonNullable<Configuration["access"]> = {
 const BUDGET = { trust: () => undefined };
 const WITHOUT_ACCESS = { host: "0.0.0.0" };
 const WITH_ACCESS = { ...WITHOUT_ACCESS, access: ACCESS };
+const WITHOUT_ADMIN = { ...WITHOUT_ACCESS, access: { callers: { shop: ACCESS.callers.shop! } } };
+const AS_LOCAL = { authorization: "Bearer local-token" };
 const CHECK = { policy: "api", key: "k" };
 const GRPC_UNAUTHENTICATED = 16;
 
@@ -42,51 +43,36 @@ interface AdminRequest {
 }
 
 const ADMIN_REQUESTS: readonly AdminRequest[] = [
-  // Direct requests from this machine.
-  { settings: WITHOUT_ACCESS, headers: {}, expected: "local" },
+  // A request from this machine may be that of a proxy, which need not add any header.
+  { settings: WITHOUT_ACCESS, headers: {}, expected: 401 },
   {
     settings: WITHOUT_ACCESS,
     remoteAddress: "::1",
     headers: { host: "[::1]:8082" },
-    expected: "local",
+    expected: 401,
   },
-  {
-    settings: WITHOUT_ACCESS,
-    remoteAddress: "::ffff:127.0.0.1",
-    headers: { host: "127.0.0.1" },
-    expected: "local",
-  },
-  {
-    settings: WITHOUT_ACCESS,
-    headers: { origin: "http://localhost:8082", "sec-fetch-site": "same-origin" },
-    expected: "local",
-  },
-
-  // Other addresses, even with a token.
-  { settings: WITHOUT_ACCESS, remoteAddress: "127.0.0.6", headers: {}, expected: 403 },
-  { settings: WITHOUT_ACCESS, remoteAddress: "10.0.0.1", headers: {}, expected: 403 },
-  {
-    settings: WITHOUT_ACCESS,
-    remoteAddress: "10.0.0.1",
-    headers: { authorization: "Bearer ops" },
-    expected: 403,
-  },
-
-  // A browser on this machine, on behalf of a foreign page.
-  { settings: WITHOUT_ACCESS, headers: { host: "127.0.0.1.example.org:8082" }, expected: 403 },
-  { settings: WITHOUT_ACCESS, headers: { origin: "http://localhost:3000" }, expected: 403 },
+  { settings: WITHOUT_ACCESS, headers: { "sec-fetch-site": "same-origin" }, expected: 401 },
+  { settings: WITHOUT_ACCESS, headers: { authorization: "Bearer ops" }, expected: 401 },
+  { settings: WITHOUT_ACCESS, headers: { authorization: "Bearer " }, expected: 401 },
   {
     settings: WITHOUT_ACCESS,
     headers: { origin: "null", authorization: "Bearer any" },
-    expected: 403,
+    expected: 401,
   },
-  { settings: WITHOUT_ACCESS, headers: { "sec-fetch-site": "cross-site" }, expected: 403 },
 
-  // A proxy on this machine.
-  { settings: WITHOUT_ACCESS, headers: { forwarded: "for=10.0.0.1" }, expected: 403 },
-  { settings: WITHOUT_ACCESS, headers: { "x-forwarded-for": "127.0.0.1" }, expected: 403 },
+  // The local token works from anywhere, until the settings name an admin.
+  { settings: WITHOUT_ACCESS, headers: AS_LOCAL, expected: "local" },
+  {
+    settings: WITHOUT_ACCESS,
+    remoteAddress: "10.0.0.1",
+    headers: { ...AS_LOCAL, via: "1.1 proxy" },
+    expected: "local",
+  },
+  { settings: WITHOUT_ADMIN, headers: AS_LOCAL, expected: "local" },
+  { settings: WITHOUT_ADMIN, headers: { authorization: "Bearer shop" }, expected: 403 },
+  { settings: WITH_ACCESS, headers: AS_LOCAL, expected: 401 },
 
-  // With callers, only the token counts.
+  // With an admin, only the listed tokens count.
   { settings: WITH_ACCESS, headers: {}, expected: 401 },
   { settings: WITH_ACCESS, headers: { authorization: "Basic ops" }, expected: 401 },
   { settings: WITH_ACCESS, headers: { authorization: "Bearer shop" }, expected: 403 },
@@ -102,12 +88,18 @@ const contextWith = (logger: Logger) =>
   ({ logger, budget: BUDGET, metrics: new MetricRegistry() }) as never;
 
 for (const { settings, remoteAddress = "127.0.0.1", headers, expected } of ADMIN_REQUESTS) {
-  const kind = settings === WITHOUT_ACCESS ? "without" : "with";
-  test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
+  const kind =
+    settings === WITHOUT_ACCESS
+      ? "without access"
+      : settings === WITH_ACCESS
+        ? "with access"
+        : "without an admin";
+  test(`admin ${kind}, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
     const access = new Access(
       { ...TEST_CONFIGURATION, ...settings },
       createFakeLimiter(),
       contextWith(createLogLines()),
+      () => "local-token",
     );
     const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
     const admin = () => access.admin(request as IncomingMessage);
@@ -135,7 +127,7 @@ for (const [settings, mayRefund] of [
 ] as const) {
   test(`a caller without a token ${mayRefund ? "may" : "may not"} refund with ${JSON.stringify(settings)}`, () => {
     const configuration = { ...TEST_CONFIGURATION, ...settings };
-    const { anonymous } = new CallerIndex(configuration, configuration);
+    const { anonymous } = new CallerIndex(configuration, configuration, () => "");
 
     assert.equal(anonymous.may("hold"), mayRefund);
     assert.equal(anonymous.may("reserve"), true);
@@ -173,4 +165,15 @@ test("a rejected call is counted, and its token appears nowhere", async (context
   const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
   assert.match(text, /^rate_limiter_access_rejected_total\{reason="unauthenticated"\} 1$/m);
   assert.doesNotMatch(JSON.stringify([answer, text, log.lines]), /hunter2/);
+});
+
+test("without access, a check ignores an unknown token, and the local token may refund", async (context) => {
+  const { http, service, log } = await startTestService(context, WITHOUT_ACCESS);
+  const send = async (path: string, token?: string) =>
+    (await http("POST", path, CHECK, { headers: { authorization: `Bearer ${token}` } })).status;
+
+  assert.equal(await send("/v1/check", "for-a-backend"), 200);
+  assert.equal(await send("/v1/refund", "for-a-backend"), 401);
+  assert.equal(await send("/v1/refund", service.adminToken), 200);
+  assert.ok(!JSON.stringify(log.lines).includes(service.adminToken!));
 });

@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { tmpdir } from "node:os";
+import { TOKEN_ENVIRONMENT } from "tidegate-test-support/admin-token";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { run } from "../../src/cli/main.ts";
@@ -53,7 +54,13 @@ export function start(args: readonly string[], options: RunOptions = {}): Runnin
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const child = spawn(process.execPath, [...nodeOptions, file, ...args], {
     cwd,
-    env: { PATH, NODE_COMPILE_CACHE, TMPDIR: tmpdir(), ...options.environment },
+    env: {
+      PATH,
+      NODE_COMPILE_CACHE,
+      TMPDIR: tmpdir(),
+      ...TOKEN_ENVIRONMENT,
+      ...options.environment,
+    },
     stdio: ["ignore", "pipe", "pipe"],
     // Ends a command that hangs. This is longer than any test runs, even on a busy machine.
     timeout: 240_000,
@@ -91,7 +98,7 @@ export async function runHere(
   let stdout = "";
   let stderr = "";
   const code = await run(args, {
-    environment,
+    environment: { ...TOKEN_ENVIRONMENT, ...environment },
     directory,
     stdout: {
       write: (text: string) => {

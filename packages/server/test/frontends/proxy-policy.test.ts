@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
 import { loadConfiguration } from "../../src/configuration.ts";
-import { createHttpClient } from "../service-support.ts";
+import { createAdminClient } from "../service-support.ts";
 import { descriptor, serveFiles, writeFiles } from "./envoy/support.ts";
 
 const ONE_CALL = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
@@ -24,7 +24,7 @@ const edge = (domain: object) => ({ envoy: { domains: { edge: domain } } });
 async function serve(context: TestContext, sections: object) {
   const file = { policies: { api: { limits: ONE_CALL } }, ...sections };
   const started = await serveFiles(context, { "tidegate.yaml": JSON.stringify(file) });
-  const admin = createHttpClient(started.service.addresses.admin.port);
+  const admin = createAdminClient(started.service.addresses.admin.port);
   const put = (path: string, fields: object) =>
     admin("PUT", `/admin/v1/policies/${path}`, { author: "ann", reason: "a test", ...fields });
   return { ...started, put };

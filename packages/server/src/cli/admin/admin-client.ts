@@ -1,6 +1,7 @@
 // Calls the admin API for one command, and applies the options that the commands share.
 
 import type { Cost } from "tidegate";
+import { isLoopback } from "../../access/request-origin.ts";
 import { printable } from "../../base/words.ts";
 import type { ChangeEntry, ChangeList, OverridePage } from "../../node/resources.ts";
 import {
@@ -10,11 +11,14 @@ import {
   type ServiceResponse,
 } from "../ask-service.ts";
 import type { Context } from "../context.ts";
+import { findAdminToken } from "../credentials.ts";
 import { withLocalTimes } from "./admin-report.ts";
 
 /** The options of all admin commands. admin-commands.ts describes them, and which command has which. */
 export interface AdminOptions extends ReadOptions, ChangeOptions, LimitOptions, CountOptions {
   readonly url: string;
+  /** Whether the URL is that at which `tidegate serve` would listen here. Its host need not be the loopback. */
+  readonly isLocal?: boolean;
   readonly json?: boolean;
 }
 
@@ -120,7 +124,11 @@ export class AdminClient {
   }
 
   #send(path: string, request: ServiceRequest = {}): Promise<ServiceResponse> {
-    return askService(this.context, this.options.url, `/admin/v1${path}`, request);
+    const { url, isLocal } = this.options;
+    // The token of this machine must not be sent to another.
+    const host = URL.parse(url)?.hostname.replace(/^\[(.*)\]$/, "$1") ?? "";
+    const defaultToken = isLocal || isLoopback(host) ? findAdminToken(this.context) : undefined;
+    return askService(this.context, url, `/admin/v1${path}`, { ...request, defaultToken });
   }
 
   /** Shows the service's warning, and throws unless the user confirms. */

@@ -17,6 +17,8 @@ import { writeTable } from "../table.ts";
 export interface BannerFacts {
   readonly version: string;
   readonly addresses: Service["addresses"];
+  /** The token that the service has created. A configured token is never shown. */
+  readonly adminToken?: string | undefined;
   readonly configuration: Configuration;
   /** The configuration file; undefined if there is none. */
   readonly file: string | undefined;
@@ -38,7 +40,7 @@ const OWN_LIMITS_HINT = [
 `,
 ];
 
-/** Returns the banner. It contains no password. */
+/** Returns the banner. Its only secret is the link to the dashboard. */
 export function writeBanner(facts: BannerFacts): string {
   // `tidegate dashboard` has only the admin port.
   return facts.addresses.http === undefined
@@ -77,7 +79,7 @@ function writeServiceTable(facts: BannerFacts): string {
   return writeTable([
     ["HTTP", configuration.socket ? [httpUrl, `unix:${configuration.socket}`] : [httpUrl]],
     ["gRPC", [authority(addresses.grpc)]],
-    ["Admin", [`${adminUrl} (dashboard)`]],
+    ["Admin", [`${signInLink(adminUrl, facts.adminToken)} (dashboard)`]],
     ["Metrics", [`${adminUrl}/metrics`]],
     ["Store", [`${describeStore(configuration, facts.isUnwritable)}${down}`]],
     ...describeAccess(configuration),
@@ -110,7 +112,7 @@ function writeDashboardBanner(facts: BannerFacts): string {
   const { version, addresses, configuration, file, storeAnswers } = facts;
   const down = storeAnswers ? "" : ", not reachable yet (see the log)";
   const table = writeTable([
-    ["Open", [urlOf(addresses.admin, configuration)]],
+    ["Open", [signInLink(urlOf(addresses.admin, configuration), facts.adminToken)]],
     ["Redis", [describeStore(configuration) + down]],
     ["Prefix", [configuration.redis.prefix]],
     ...describeAccess(configuration, { onlyAdminPort: true }),
@@ -152,6 +154,11 @@ function formatCredentialFlags(configuration: Configuration, policy: string): st
   if (needsCertificate) flags += ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"';
   if (needsToken) flags += ' -H "authorization: Bearer $TIDEGATE_TOKEN"';
   return flags;
+}
+
+/** The token is in the fragment, which a browser does not send, so it appears in no proxy's log. */
+export function signInLink(adminUrl: string, token: string | undefined): string {
+  return token === undefined ? adminUrl : `${adminUrl}/#token=${encodeURIComponent(token)}`;
 }
 
 function urlOf(address: Service["addresses"]["http"], { tls }: Configuration): string {

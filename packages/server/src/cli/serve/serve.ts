@@ -2,6 +2,7 @@
 
 import { access, constants } from "node:fs/promises";
 import { systemTimers } from "tidegate-control/base";
+import { openLocalToken } from "../../access/local-token.ts";
 import { readVersion } from "../../base/version.ts";
 import { ownFolderOf, withDataPaths } from "../../node/data-settings.ts";
 import { findUnread as warnOfUnreadFiles } from "../../node/unread-data.ts";
@@ -79,7 +80,10 @@ export async function serve(
   try {
     // Only a plain `tidegate serve` with no other source of policies has the example policies.
     const servesExamples = !loaded.file && !variant && !configuration.applications;
-    service = await startWithFrontends(configuration, variant?.frontends, { servesExamples });
+    service = await startWithFrontends(configuration, variant?.frontends, {
+      servesExamples,
+      openAdminToken: (logger) => openLocalToken(environment, logger),
+    });
   } catch (error) {
     reporter.cannotStart(describeStartError(error, hasPortOption));
     return EXIT.failed;
@@ -122,6 +126,7 @@ async function createBanner(
     ...facts,
     version: readVersion(),
     addresses: service.addresses,
+    adminToken: service.adminToken,
     // Waits for a second at most. If the store does not answer, the banner says so.
     storeAnswers: await service.storeAnswers(),
     isUnwritable: !(await isWritableFolder(ownFolderOf(facts.configuration))),

@@ -1,14 +1,12 @@
 // `tidegate token new`: prints a token, and the lines that configure it. It stores nothing.
 
-import { drawBytes } from "tidegate-control/base";
 import { PERMISSIONS } from "../../access/caller.ts";
-import { hashToken } from "../../access/token.ts";
+import { createToken, hashToken } from "../../access/token.ts";
 import { type Context, EXIT } from "../context.ts";
 
 /** Standard output has only the token, so that a script can read it. */
 export function newToken({ stdout, stderr }: Context): number {
-  // The prefix lets scanners find a leaked token.
-  const token = `tg_${drawBytes(24).toString("base64url")}`;
+  const token = createToken();
   stdout.write(`${token}\n`);
   stderr.write(`
 Give the token to its caller; it cannot be shown again. Add its hash to the configuration file:

@@ -5,6 +5,7 @@
 // Redis back.
 
 import assert from "node:assert/strict";
+import { ADMIN_TOKEN } from "tidegate-test-support/admin-token";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
@@ -133,7 +134,11 @@ test("under the example policies, the remedy is a new file", {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   const configuration = { ...TEST_CONFIGURATION, store: redis.url };
-  const ports = { logger: createLogLines(), servesExamples: true };
+  const ports = {
+    logger: createLogLines(),
+    servesExamples: true,
+    openAdminToken: () => ADMIN_TOKEN,
+  };
   const service = await startWithFrontends(configuration, undefined, ports);
   context.onTestFinished(() => service.drain());
   await service.ready();

@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { credentials, status as grpcStatus } from "@grpc/grpc-js";
+import { AS_ADMIN } from "tidegate-test-support/admin-token";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
@@ -120,7 +121,10 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
     });
     assert.equal(refund.status, 401);
     assert.equal(await send("user=ann"), 429);
-    assert.equal((await fetch(`${service.url("admin")}/admin/v1/policies`)).status, 200);
+    assert.equal(
+      (await fetch(`${service.url("admin")}/admin/v1/policies`, { headers: AS_ADMIN })).status,
+      200,
+    );
   });
 
   test("SIGTERM ends it with exit code 0", async () => {

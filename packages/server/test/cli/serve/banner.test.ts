@@ -19,6 +19,7 @@ async function bannerOf(
     configuration,
     file: text === undefined ? undefined : "tidegate.yaml",
     storeAnswers,
+    adminToken: "tg_local",
   });
 }
 
@@ -33,6 +34,10 @@ test("the banner has commands with a real policy and the real ports", async () =
     "tidegate.v1.RateLimiter/CheckLimit\n";
   assert.ok(banner.includes(curl), banner);
   assert.ok(banner.includes(grpcurl), banner);
+  assert.ok(
+    banner.includes("Admin     http://127.0.0.1:18082/#token=tg_local (dashboard)\n"),
+    banner,
+  );
   assert.match(banner, /Metrics {3}http:\/\/127\.0\.0\.1:18082\/metrics\n/);
   assert.match(banner, /From {6}tidegate\.yaml\n/);
   assert.doesNotMatch(banner, /write them to tidegate\.yaml/);

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { TOKEN_ENVIRONMENT } from "tidegate-test-support/admin-token";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
@@ -129,7 +130,12 @@ test("the service reads its own export, with any keys", async (context) => {
   const directory = temporaryFolder("admin");
   // As in `tidegate policy export > tidegate.yaml`. The command writes the CSV file itself.
   const stdout = { write: (text: string) => writeFileSync(join(directory, "tidegate.yaml"), text) };
-  const cli = { directory, stdout, stderr: { write() {} }, environment: {} } as unknown as Context;
+  const cli = {
+    directory,
+    stdout,
+    stderr: { write() {} },
+    environment: TOKEN_ENVIRONMENT,
+  } as unknown as Context;
   await runAdmin(
     "exportPolicies",
     [],

@@ -68,7 +68,7 @@ async function setUp(context: TestContext) {
   const node = await startNode(context, {
     access: { anonymous: { permissions: ["check"] }, callers: CALLERS },
   });
-  const clientOf = (token?: string) => adminOf(node.service.addresses.admin.port, token);
+  const clientOf = (token?: string) => adminOf(node.service.addresses.admin.port, token ?? null);
   const block = await clientOf("apiAdmin").override({ key: "secret", blocked: true });
   const denialId = (await node.check("secret")).problem.instance;
 

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import type { Decision } from "tidegate";
+import { ADMIN_TOKEN } from "tidegate-test-support/admin-token";
 import type { Explanation } from "../../../src/node/reports/explanation-resources.ts";
 import type { ServiceStatus } from "../../../src/node/reports/status-resources.ts";
 import type {
@@ -53,10 +54,10 @@ function findOperation(method: string, path: string) {
   return OPENAPI.paths[template]![method.toLowerCase()]!;
 }
 
-/** Returns a client that resolves to the body, or rejects with the status and the detail. */
-export function adminOf(port: number, token?: string) {
+/** Returns a client that resolves to the body, or rejects with the status and the detail. `null` sends no token. */
+export function adminOf(port: number, token: string | null = ADMIN_TOKEN) {
   const http = createHttpClient(port);
-  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  const headers = token === null ? {} : { authorization: `Bearer ${token}` };
 
   async function call<Body = ChangeEntry>(
     method: string,

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
-import { createHttpClient } from "../../service-support.ts";
+import { createAdminClient } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 import { limitsOf } from "./edge-service.ts";
 import { descriptor, requestOf, serveFiles } from "./support.ts";
@@ -52,7 +52,7 @@ async function serve(context: TestContext) {
     "tidegate.yaml": "envoy: { files: edge.yaml }",
     "edge.yaml": RULES,
   });
-  const admin = createHttpClient(served.service.addresses.admin.port);
+  const admin = createAdminClient(served.service.addresses.admin.port);
 
   /** Adds up the series of a metric that have this text in their labels. */
   const sumMetric = async (name: string, label = "") =>

@@ -14,7 +14,7 @@ import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/fo
 import type { ServicePorts } from "../../../src/service.ts";
 import { accepted, load, POLICIES as POLICIES_YAML } from "../../config/support.ts";
 import {
-  createHttpClient,
+  createAdminClient,
   createManualStore,
   POLICIES,
   startTestService,
@@ -61,7 +61,7 @@ for (const trustedHops of [1, ["10.0.0.0/8"]]) {
     const { ask, service } = await start(context, {
       forwardAuth: { web: { ...ENDPOINT, trustedHops } },
     });
-    const admin = createHttpClient(service.addresses.admin.port);
+    const admin = createAdminClient(service.addresses.admin.port);
     const problemsAfter = async (...requests: string[]) => {
       for (const hops of requests) await ask("web", { "x-forwarded-for": hops });
       return JSON.parse((await admin("GET", "/admin/v1/status")).text).nodes[0].problems.join("\n");

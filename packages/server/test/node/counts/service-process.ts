@@ -8,7 +8,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { TestContext } from "vitest";
 import { start } from "../../cli/support.ts";
-import { createHttpClient } from "../../service-support.ts";
+import { createAdminClient, createHttpClient } from "../../service-support.ts";
 
 export const DATABASE = "port-0/tidegate.db";
 export const LIMIT = 1_000;
@@ -72,7 +72,7 @@ export async function serve(
   const take = async (cost: number, more = {}) =>
     (await call("check", { policy: "quota", key: "ann", cost, ...more })).remaining;
 
-  const admin = createHttpClient(Number(/Admin +http:.*:(\d+)/.exec(stdout())![1]));
+  const admin = createAdminClient(Number(/Admin +http:.*:(\d+)/.exec(stdout())![1]));
   const block = async (key: string, until?: string) => {
     const body = { key, until, blocked: true, reason: "a test" };
     assert.equal((await admin("PUT", "/admin/v1/policies/quota/overrides", body)).status, 200);

@@ -9,7 +9,12 @@ import type { Scope } from "tidegate-test-support/suite-scope";
 import type { GossipReadiness, PeerReadiness } from "../../../src/node/reports/status-resources.ts";
 import { type Running, start } from "../../cli/support.ts";
 import { inDirectory } from "../../config/support.ts";
-import { createHttpClient, type HttpAnswer, type HttpClient } from "../../service-support.ts";
+import {
+  createAdminClient,
+  createHttpClient,
+  type HttpAnswer,
+  type HttpClient,
+} from "../../service-support.ts";
 
 export const SECRET = "the secret of this cluster";
 /** Each node listens for HTTP, gRPC, the admin API and its peers, in this order. */
@@ -41,7 +46,7 @@ export class ClusterNode {
     const [http, grpc, admin, peers] = ports;
     this.address = `127.0.0.1:${environment.TIDEGATE_PEERS_PORT ?? peers}`;
     this.http = createHttpClient(http!);
-    this.#admin = createHttpClient(admin!);
+    this.#admin = createAdminClient(admin!);
     this.#arguments = ["serve", "--config", file];
     this.#environment = {
       TIDEGATE_HTTP_PORT: String(http),

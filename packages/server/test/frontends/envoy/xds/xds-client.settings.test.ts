@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { AS_ADMIN } from "tidegate-test-support/admin-token";
 import { test } from "vitest";
 import { createConfiguration } from "../../../../src/configuration.ts";
 import { openXdsStream } from "../../../../src/frontends/envoy/xds/xds-stream.ts";
@@ -59,12 +60,12 @@ test("limits of xDS end when the file no longer names the server", async (contex
 
 test("a block on a policy of xDS outlasts its updates", async (context) => {
   const { server, ask, admin } = await subscribe(context);
-  assert.equal((await fetch(`${admin}/status`)).status, 200);
+  assert.equal((await fetch(`${admin}/status`, { headers: AS_ADMIN })).status, 200);
   await server.exchange("1", edge(rule("user", 5)));
 
   const response = await fetch(`${admin}/policies/edge.user/overrides`, {
     method: "PUT",
-    headers: { "content-type": "application/json" },
+    headers: { ...AS_ADMIN, "content-type": "application/json" },
     body: JSON.stringify({ key: "ann", blocked: true, for: "1h", reason: "abuse" }),
   });
   assert.equal(response.status, 200, await response.text());
@@ -73,7 +74,9 @@ test("a block on a policy of xDS outlasts its updates", async (context) => {
   assert.equal(await ask("user=ann"), "OVER_LIMIT 0");
   assert.equal(await ask("user=bob"), "OK 8");
 
-  const exported = await (await fetch(`${admin}/policies?format=yaml`)).text();
+  const exported = await (
+    await fetch(`${admin}/policies?format=yaml`, { headers: AS_ADMIN })
+  ).text();
   assert.doesNotMatch(exported, /edge/, "a copy in the file would hide the next update");
 });
 
