@@ -3,6 +3,7 @@
 // which allows LIMIT units, and returns what is left.
 
 import assert from "node:assert/strict";
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
@@ -48,35 +49,48 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
   await afterKill.stop("SIGTERM");
 });
 
-test("services in one directory find their own counts, blocks and history again", async (t) => {
+test("on another port, a service keeps its counts, blocks and history", async (t) => {
   const directory = newDirectory();
-  const oldPort = await freePort();
-  const newPort = await freePort();
+  const [oldPort, newPort] = [await freePort(), await freePort()];
   const stopped = await serve(t, { directory, port: oldPort });
   await stopped.take(100);
   await stopped.block("a");
   await stopped.stop("SIGTERM");
+  // A start on a port that was taken has left this.
+  mkdirSync(join(directory, `tidegate.data/port-${newPort}`));
+  writeFileSync(join(directory, `tidegate.data/port-${newPort}/start-lock`), "");
 
-  // The service on the other port starts first, and must not take the stopped one's database.
-  const newcomer = await serve(t, { directory, port: newPort });
-  const returned = await serve(t, { directory, port: oldPort });
-  assert.match(newcomer.log(), new RegExp(`is new, so .* old one: port-${oldPort}`));
-  assert.doesNotMatch(returned.log(), /is new/);
-  assert.equal(await newcomer.take(1), LIMIT - 1);
-  assert.equal(await returned.take(1), LIMIT - 101);
-  await newcomer.block("b");
-  await returned.block("c");
-  for (const service of [newcomer, returned]) await service.stop("SIGTERM");
+  const moved = await serve(t, { directory, port: newPort });
 
-  for (const { port, left, blockedKeys } of [
-    { port: oldPort, left: LIMIT - 101, blockedKeys: ["a", "c"] },
-    { port: newPort, left: LIMIT - 1, blockedKeys: ["b"] },
-  ]) {
-    const service = await serve(t, { directory, port });
-    assert.equal(await service.take(0), left);
-    assert.deepEqual(await service.blockedKeys(), blockedKeys);
-    assert.ok(hasRows(join(directory, `tidegate.data/port-${port}/tidegate.db`), "history"));
-  }
+  assert.equal(await moved.take(1), LIMIT - 101);
+  assert.deepEqual(await moved.blockedKeys(), ["a"]);
+  assert.deepEqual(readdirSync(join(directory, "tidegate.data")), [`port-${newPort}`]);
+  assert.ok(hasRows(join(directory, `tidegate.data/port-${newPort}/tidegate.db`), "history"));
+});
+
+test("on another port, a service refuses to start if the folder is in use, or one of several", async (t) => {
+  const directory = newDirectory();
+  const data = join(directory, "tidegate.data");
+  const environment = { TIDEGATE_HTTP_PORT: `${await freePort()}` };
+  const running = await serve(t, { directory });
+  await running.take(100);
+
+  const beside = await start(["serve"], { directory, environment }).ended;
+  assert.equal(beside.code, 1);
+  assert.match(beside.stderr, /is new, and another service is running with the counts in port-0/);
+
+  await running.stop("SIGTERM");
+  cpSync(join(data, "port-0"), join(data, "port-1"), { recursive: true });
+  const ambiguous = await start(["serve"], { directory, environment }).ended;
+  assert.equal(ambiguous.code, 1);
+  assert.match(
+    ambiguous.stderr,
+    /each of port-0, port-1 may have its counts; rename the right one/,
+  );
+
+  // A service that has a folder keeps it, whatever else is in the directory.
+  assert.deepEqual(readdirSync(data), ["port-0", "port-1"]);
+  assert.equal(await (await serve(t, { directory })).take(0), LIMIT - 100);
 });
 
 test("a second service takes over the one database, or refuses to start", {
