@@ -40,7 +40,7 @@ export function loginContract(open: Open, suite: number): void {
       return attemptLogin({ limiter, prefix, verify, ...ada, ...more });
     }
     const outcomeOf = async (...args: Parameters<typeof logIn>) => (await logIn(...args)).outcome;
-    return { logIn, outcomeOf, codePrefix };
+    return { logIn, outcomeOf, prefix, codePrefix, limiter: limiters[0]! };
   }
 
   test("login: eight right passwords at once all pass, and five of eight wrong ones are verified", async () => {
@@ -117,6 +117,31 @@ export function loginContract(open: Open, suite: number): void {
       await assert.rejects(attempt, { code: "INVALID_REQUEST", field: "verify" });
     }
     assert.equal(await outcomeOf(right), "locked");
+  });
+
+  test("login: an account is counted under its hash, and not under its name", async () => {
+    const { outcomeOf, limiter, prefix } = await openLogin();
+    const usedOf = async (policy: string, key: string) =>
+      (await limiter.usage({ policy: `${prefix}-${policy}`, key })).limits[0]!.used;
+
+    assert.equal(await outcomeOf(wrong), "wrong");
+
+    assert.equal(await usedOf("account", "0:ad:N-lV0jWeJxtmaf31"), 1);
+    assert.equal(await usedOf("pair", "203.0.113.9 0:ad:N-lV0jWeJxtmaf31"), 1);
+    assert.equal(await usedOf("account", "0:ada"), 0);
+    assert.equal(await usedOf("pair", "203.0.113.9 0:ada"), 0);
+  });
+
+  test("login: the guesses that version 0.1 has counted under the name still count", async () => {
+    const { logIn, outcomeOf, limiter, prefix } = await openLogin({ account: upTo(6) });
+    await limiter.check({ policy: `${prefix}-pair`, key: "203.0.113.9 0:ada", cost: 3 });
+    await limiter.check({ policy: `${prefix}-account`, key: "0:ada", cost: 3 });
+
+    const outcomes = await eightAtOnce(() => outcomeOf(wrong));
+    assert.deepEqual(outcomes, [...Array(6).fill("locked"), "wrong", "wrong"]);
+
+    assert.equal(await outcomeOf(wrong, { ip: "192.0.2.1" }), "wrong");
+    assert.partialDeepStrictEqual(await logIn(right, { ip: "192.0.2.2" }), { wholeAccount: true });
   });
 
   test("login: missing policies are an error that names the remedy", async () => {

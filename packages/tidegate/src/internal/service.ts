@@ -20,6 +20,10 @@ export { findRaised, type Grant } from "../policy/grants/granted-window.ts";
 export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/response/denial-page.ts";
 export { resetSeconds } from "../middleware/core/response/reset-time.ts";
 
+// The stored form of an account of attemptLogin(), so that an operator can search for its name.
+
+export { hashAccount } from "../login/account-name.ts";
+
 // The service wraps its memory store and its gossip, in order to save their counts.
 
 export type { SavedLines } from "../ports/gossip-context.ts";

@@ -10,6 +10,7 @@ import { TidegateError } from "../errors.ts";
 import type { Limiter, Reservation } from "../limiter.ts";
 import { invalid } from "../options/problem.ts";
 import { type LoginAttempt, type LoginRequests, readAttempt } from "./login-attempt.ts";
+import { continuePlainKeys } from "./plain-keys.ts";
 
 /** If the store fails while a right password is verified, the attempt can still be given back for this long. */
 const ATTEMPT_TTL = "15m";
@@ -48,8 +49,9 @@ export type LoginResult =
  * if (outcome === "right") console.log("Welcome");
  */
 export async function attemptLogin(attempt: LoginAttempt): Promise<LoginResult> {
-  const requests = readAttempt(attempt);
+  const candidates = readAttempt(attempt);
   const { limiter, maxWait = "5s" } = attempt;
+  const requests = await continuePlainKeys(limiter, candidates);
 
   let hasTurn = false;
   const work = (reservation: Reservation) => {

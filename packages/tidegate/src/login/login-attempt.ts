@@ -5,13 +5,14 @@ import { addressKey, DEFAULT_IPV6_PREFIX } from "../options/client-ip.ts";
 import { validateOptions, validatePort } from "../options/options.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { requestError } from "../policy/request.ts";
+import { hashAccount, normalizeAccount } from "./account-name.ts";
 import { namePolicies } from "./login-policies.ts";
 
 /** One attempt to log in, with a password or a one-time code. */
 export interface LoginAttempt {
   /** A limiter with the policies of loginPolicies(), or a client of a service that has them. */
   readonly limiter: Limiter;
-  /** The account's name, whether or not it exists. Case and surrounding spaces are ignored. */
+  /** The account's name, whether or not it exists. Case and surrounding spaces are ignored. It is stored hashed. */
   readonly account: string;
   /** The client's IP address, or the result of `clientIp`. All addresses of an IPv6 /64 count as one. */
   readonly ip: string;
@@ -44,23 +45,31 @@ const OPTIONS = ["limiter", "account", "ip", "verify", "unlocks", "prefix", "max
 /** The form in which clientIp() returns an IPv6 client: "2001:db8:1:2::/64". */
 const IPV6_NETWORK = /^[\da-f:]+\/\d{1,3}$/;
 
-/** Validates an attempt, and returns its request for each policy. */
-export function readAttempt(attempt: LoginAttempt): LoginRequests {
+/** Validates an attempt, and returns its request for each policy: with the account's hash, and with its name. */
+export function readAttempt(attempt: LoginAttempt): {
+  hashed: LoginRequests;
+  plain: LoginRequests;
+} {
   validateOptions("attemptLogin", attempt, OPTIONS);
   validatePort("limiter", attempt.limiter, "schedule");
   if (typeof attempt.verify !== "function") {
     throw requestError("verify", "a function that returns true or false", attempt.verify);
   }
 
-  // An address has no space and `unlocks` has no colon, so no name can produce the key of another account.
   const address = readAddress(attempt.ip);
-  const account = readAccount(attempt);
+  const { account, unlocks } = readAccount(attempt);
   const names = namePolicies(attempt.prefix);
-  return [
-    { policy: names.pair, key: `${address} ${account}` },
+
+  // An address has no space and `unlocks` has no colon, so no name can produce the key of another account.
+  const requestsOf = (name: string): LoginRequests => [
+    { policy: names.pair, key: `${address} ${unlocks}:${name}` },
     { policy: names.address, key: address },
-    { policy: names.account, key: account },
+    { policy: names.account, key: `${unlocks}:${name}` },
   ];
+  return {
+    hashed: requestsOf(hashAccount(account)),
+    plain: requestsOf(countedKey(normalizeAccount(account))),
+  };
 }
 
 /** A missing address is rejected, because all clients would share its count, and could lock each other out. */
@@ -72,11 +81,10 @@ function readAddress(ip: unknown): string {
   throw requestError("ip", "one IP address", ip, "get it from clientIp() of your middleware");
 }
 
-function readAccount({ account, unlocks = 0 }: LoginAttempt): string {
+function readAccount({ account, unlocks = 0 }: LoginAttempt) {
   if (typeof account !== "string") throw requestError("account", "a string", account);
   if (!Number.isSafeInteger(unlocks) || unlocks < 0) {
     throw requestError("unlocks", "a whole number, 0 or more", unlocks);
   }
-  // The client chooses the name. A very long one is hashed, or it would be rejected as a key.
-  return `${unlocks}:${countedKey(account.trim().toLowerCase())}`;
+  return { account, unlocks };
 }

@@ -1,11 +1,13 @@
 // Searches the keys of the history, for an operator who knows only a part of one, such as a customer's name.
 
+import { hashAccount } from "tidegate/internal/service";
 import type { KeyTally, PolicyTally } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import type { History } from "../history-resources.ts";
 import { showKey } from "./show-traffic.ts";
 
 const MAX_MATCHES = 20;
+const MAX_ACCOUNT_WORDS = 2;
 const HASHED_KEY = /^hash:[\da-f]{16}$/;
 const WORD_SEPARATORS = /[^\p{L}\p{N}._+-]/gu;
 
@@ -15,12 +17,21 @@ interface Match {
   readonly hasWholeWords: boolean;
 }
 
-/** Finds the keys that contain all words of the search, in any case. */
+/** Finds the keys that contain all words of the search, in any case. A login has its account as a hash. */
 export function* findMatches(
   totals: readonly PolicyTally[],
   search: string,
 ): Steps<History["matches"]> {
-  const words = search.toLowerCase().trim().split(/\s+/);
+  const searched = search.toLowerCase().trim().split(/\s+/);
+  // The account may be the whole search, which can have spaces, or one word beside an IP address.
+  const asAccount = (name: string) => hashAccount(name).toLowerCase();
+  const readings = [
+    searched,
+    [asAccount(search)],
+    ...searched
+      .slice(0, MAX_ACCOUNT_WORDS)
+      .map((word, index) => searched.with(index, asAccount(word))),
+  ];
   // "user:ann" becomes " user ann ", which contains " ann " as a whole word.
   const spaced = (text: string) => ` ${text.replace(WORD_SEPARATORS, " ")} `;
 
@@ -29,7 +40,8 @@ export function* findMatches(
     for (const tally of keys) {
       yield;
       const key = tally.key.toLowerCase();
-      if (HASHED_KEY.test(key) || !words.every((word) => key.includes(word))) continue;
+      const words = readings.find((reading) => reading.every((word) => key.includes(word)));
+      if (HASHED_KEY.test(key) || words === undefined) continue;
 
       const hasWholeWords = words.every((word) => spaced(key).includes(spaced(word)));
       matches.push({ policy, tally, hasWholeWords });
