@@ -9,11 +9,11 @@ local items = { now, nil, nil, nil, nil }
 local length = 1
 local hasSkippedCount = false
 local lastExpiry, lastExpiryText
-if policies[2] and (now >= policies[2] * 3600000000 or now < policies[2] * 3600000000 - 10800000000) then return { now } end
+if policies[3] and now > policies[3] * 1000 or policies[2] and (now >= policies[2] * 3600000000 or now < policies[2] * 3600000000 - 10800000000) then return { now } end
 local policyAtByKey = list and list[2] == 'T' and {}
 local nextKey = nil
-local policyAt = 3
-local costsAt = 3 + policies[3]
+local policyAt = 4
+local costsAt = 4 + policies[4]
 for position = 1, #values do
   local costs = policies[costsAt]
   if costs == '' then
@@ -466,8 +466,8 @@ local commandAt = 2
 while policyAtByKey2 and list[commandAt] == 'T' do
   local argumentsAt, argumentCount = commandAt + 3 + 3 * list[commandAt + 1], list[commandAt + 2]
   local take_partsAt, take_nextCommandAt, take_recordPosition, take_recordedParts = commandAt + 3, argumentsAt + argumentCount, argumentCount > 0 and list[argumentsAt + 3], ''
-  local isRetry = take_recordPosition and values[take_recordPosition]
-  if isRetry then break end
+  local hasRecordOrTombstone = take_recordPosition and values[take_recordPosition]
+  if hasRecordOrTombstone then break end
   local replyLength, isTaken = length, true
   local writes, slot = { nil, nil, nil, nil, nil, nil }, 0
   length = length + 1
@@ -984,10 +984,10 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 84 then
-      if n <= 49 then
+    if n <= 85 then
+      if n <= 50 then
         if n <= 32 then
           if n <= 23 then
             if n <= 16 then
@@ -995,12 +995,12 @@ if nextKey or list and list[commandAt] then
                 if n <= 8 then
                   F[1] = function(nextKey2, nextCommand) -- Commands.run
                     do
-                      local policyAt2, position = 3, 0
+                      local policyAt2, position = 4, 0
                       while policies[policyAt2] do
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[116](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[118](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1051,9 +1051,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[101](position, cost) -- checkOnce
+                              F[103](position, cost) -- checkOnce
                             end
-                          elseif costs then F[101](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[103](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1066,28 +1066,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[83] -- Settle.run
+                          run = F[84] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[152] -- TakeOrCharge.run
+                          run = F[154] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
                           run = F[61] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[112] -- Give.run
+                          run = F[114] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[136] -- ResetKey.run
+                          run = F[138] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[102] -- blockKey
+                          run = F[104] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[154] -- Usage.run
+                          run = F[156] -- Usage.run
                           break
                         end
-                        run = F[103] -- peekKeys
+                        run = F[105] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1104,9 +1104,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[114](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[116](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[115](levelsBefore, F[114](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[117](levelsBefore, F[116](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1116,7 +1116,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[120](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[122](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1125,7 +1125,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[134](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[136](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1297,7 +1297,7 @@ if nextKey or list and list[commandAt] then
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
                         local mark = units and key.states[index][limit.algorithm.mark] or 0
-                        if details.refunds and limit.isTokenBucket then mark = F[130](details.refunds[index], mark) end -- Refunds.issueMark
+                        if details.refunds and limit.isTokenBucket then mark = F[132](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1360,30 +1360,35 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   F[9] = function(parts, ...) -- Take.run
-                    local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served
+                    local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone
                     repeat
-                      local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter, served = ...
+                      local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter, tombstoneAt, served = ...
                       if not permit then
-                        options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served = nil
+                        options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served = permit ~= '' and permit, isNewPermit, receiptUs, position and F[78](position, ttlUs, request, hash), isReservation, waiter and F[123](waiter), served -- Records.fromArguments, OldestWaiters.decodeWaiter
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[78](position, ttlUs, request, hash), isReservation, waiter and F[125](waiter), served, tombstoneAt and values[tombstoneAt] and F[86](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
+                    if options_tombstone == 'cancelled' then
+                      F[92](3, now + 1000) -- pushRetryStatus
+                      F[90](parts) -- Answers.pushPeeks
+                      return
+                    elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[92](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[94](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[93](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[95](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[87](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[89](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[124](queue) -- readOldest
+                        local oldest = F[126](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1426,11 +1431,11 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[84](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[85](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
-                              if key.policy.hasCounts then F[122](key) end -- Metadata.storeChoice
+                              if key.policy.hasCounts then F[124](key) end -- Metadata.storeChoice
                             end
                           else
                             F[10](key, cost, permit, details and details.units) -- KeyState.take
@@ -1472,7 +1477,7 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[125](options_waiter, index) -- OldestWaiters.isBehind
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[127](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1501,7 +1506,7 @@ if nextKey or list and list[commandAt] then
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[122](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[124](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1513,7 +1518,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[80](reference.position, head .. encodedParts, ttlUs) -- storeRecord
+                  F[81](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1557,7 +1562,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[133](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[135](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1786,7 +1791,7 @@ if nextKey or list and list[commandAt] then
               return ends
             end
           end
-        elseif n <= 40 then
+        elseif n <= 41 then
           if n <= 36 then
             if n <= 34 then
               if n <= 33 then
@@ -1919,28 +1924,28 @@ if nextKey or list and list[commandAt] then
                 from = from + 32
               until #chunk < 32
             end
-          else
+          elseif n <= 40 then
             F[40] = function(limit, index) -- instantAt
               local entry = call('LINDEX', limit.entries, index)
               return entry and unpackNumbers('<dd', entry) or 0
             end
-          end
-        elseif n <= 44 then
-          if n <= 42 then
-            if n <= 41 then
-              F[41] = function(limit, instant) -- searchEntry
-                local low, high = -call('LLEN', limit.entries), -1
-                while low < high do
-                  local middle = math.ceil((low + high) / 2)
-                  if F[40](limit, middle) <= instant then -- instantAt
-                    low = middle
-                  else
-                    high = middle - 1
-                  end
+          else
+            F[41] = function(limit, instant) -- searchEntry
+              local low, high = -call('LLEN', limit.entries), -1
+              while low < high do
+                local middle = math.ceil((low + high) / 2)
+                if F[40](limit, middle) <= instant then -- instantAt
+                  low = middle
+                else
+                  high = middle - 1
                 end
-                return high
               end
-            else
+              return high
+            end
+          end
+        elseif n <= 45 then
+          if n <= 43 then
+            if n <= 42 then
               F[42] = function(limit, state) -- clearLog
                 state[1], state[2], state[3] = 0, 0, 0
                 if limit.isReadOnly then
@@ -1949,24 +1954,24 @@ if nextKey or list and list[commandAt] then
                   F[60](limit.entries) -- Entries.delete
                 end
               end
-            end
-          elseif n <= 43 then
-            F[43] = function(limit, state, units, earliest, movesNewest) -- addEntry
-              local instant = math.max(earliest, state[2])
-              local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
-              local newest = isShared and call('LINDEX', limit.entries, -1)
-              if state[1] == 0 then state[3] = instant end
-              state[1], state[2] = state[1] + units, instant
-              if limit.isReadOnly then return end
-              if newest then
-                local _2, newestUnits = unpackNumbers('<dd', newest)
-                call('LSET', limit.entries, -1, pack('<dd', instant, newestUnits + units))
-              else
-                call('RPUSH', limit.entries, pack('<dd', instant, units))
-                limit.mayLackExpiry = true
+            else
+              F[43] = function(limit, state, units, earliest, movesNewest) -- addEntry
+                local instant = math.max(earliest, state[2])
+                local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
+                local newest = isShared and call('LINDEX', limit.entries, -1)
+                if state[1] == 0 then state[3] = instant end
+                state[1], state[2] = state[1] + units, instant
+                if limit.isReadOnly then return end
+                if newest then
+                  local _2, newestUnits = unpackNumbers('<dd', newest)
+                  call('LSET', limit.entries, -1, pack('<dd', instant, newestUnits + units))
+                else
+                  call('RPUSH', limit.entries, pack('<dd', instant, units))
+                  limit.mayLackExpiry = true
+                end
               end
             end
-          else
+          elseif n <= 44 then
             F[44] = function(limit, state) -- dropExpired
               local dropped, unitsLeft, oldestAt = 0, state[1], nil
               F[39](limit, function(instant, units) -- visitOldest
@@ -1987,9 +1992,7 @@ if nextKey or list and list[commandAt] then
               end
               state[1], state[3] = unitsLeft, oldestAt
             end
-          end
-        elseif n <= 46 then
-          if n <= 45 then
+          else
             F[45] = function(limit, state, units) -- charge
               local charged = math.min(units, 4000000000000000 - state[1])
               if charged <= 0 then return end
@@ -2001,7 +2004,9 @@ if nextKey or list and list[commandAt] then
                 F[43](limit, state, charged, now, isFull) -- addEntry
               end
             end
-          else
+          end
+        elseif n <= 47 then
+          if n <= 46 then
             F[46] = function() -- SlidingLog.define
               return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
                 return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
@@ -2093,24 +2098,24 @@ if nextKey or list and list[commandAt] then
                 return state[1] > 0 and state[2] + limit.windowUs or 0
               end }
             end
-          end
-        elseif n <= 47 then
-          F[47] = function(limit, state, span) -- SlidingLog.chargeSpan
-            if span.ends <= now then return 0 end
-            local before = state[1]
-            if before > limit.capacity then
-              F[45](limit, state, span.units) -- charge
-            else
-              F[43](limit, state, span.units, math.min(span.ends - limit.windowUs, now)) -- addEntry
+          else
+            F[47] = function(limit, state, span) -- SlidingLog.chargeSpan
+              if span.ends <= now then return 0 end
+              local before = state[1]
+              if before > limit.capacity then
+                F[45](limit, state, span.units) -- charge
+              else
+                F[43](limit, state, span.units, math.min(span.ends - limit.windowUs, now)) -- addEntry
+              end
+              return state[1] - before
             end
-            return state[1] - before
           end
         elseif n <= 48 then
           F[48] = function(limit, state) -- consumed
             local leftUs = state[1] + limit.windowUs - now
             return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
           end
-        else
+        elseif n <= 49 then
           F[49] = function() -- SlidingWindow.define
             return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
               return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
@@ -2158,51 +2163,49 @@ if nextKey or list and list[commandAt] then
               return state[3] > 0 and state[1] + limit.windowUs or 0
             end }
           end
+        else
+          F[50] = function(limit, state, span, takesDebt) -- SlidingWindow.chargeSpan
+            local ends = state[1] + limit.windowUs
+            if not (span.ends - ends > ends + limit.windowUs - span.ends) then
+              if span.ends - state[1] > ends - span.ends then state[3] = math.min(state[3] + span.units, 4000000000000000) end
+              return 0
+            end
+            local maxCount = 4000000000000000
+            if not takesDebt then
+              local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
+              maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
+            end
+            return F[58](state, span.units, maxCount) -- WindowCount.takeUpTo
+          end
         end
-      elseif n <= 66 then
-        if n <= 57 then
-          if n <= 53 then
-            if n <= 51 then
-              if n <= 50 then
-                F[50] = function(limit, state, span, takesDebt) -- SlidingWindow.chargeSpan
-                  local ends = state[1] + limit.windowUs
-                  if not (span.ends - ends > ends + limit.windowUs - span.ends) then
-                    if span.ends - state[1] > ends - span.ends then state[3] = math.min(state[3] + span.units, 4000000000000000) end
-                    return 0
-                  end
-                  local maxCount = 4000000000000000
-                  if not takesDebt then
-                    local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
-                    maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
-                  end
-                  return F[58](state, span.units, maxCount) -- WindowCount.takeUpTo
-                end
-              else
+      elseif n <= 67 then
+        if n <= 58 then
+          if n <= 54 then
+            if n <= 52 then
+              if n <= 51 then
                 F[51] = function(limit) -- maxUnits
                   local exact = math.floor(2 ^ 52 / limit.rate)
                   local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
                   return math.max(limit.capacity, math.min(exact, inTime))
                 end
-              end
-            elseif n <= 52 then
-              F[52] = function(limit, state, units) -- charge
-                local used = F[19](limit, state) -- consumedOfBucket
-                local charged = math.min(units, math.min(2 * limit.capacity, F[51](limit)) - used) -- maxUnits
-                if charged > 0 then
-                  F[18](limit, state, charged) -- takeFromBucket
-                  local ceiling = math.max(used + charged, limit.capacity)
-                  state[2] = ceiling * limit.rate + state[2] % limit.rate
+              else
+                F[52] = function(limit, state, units) -- charge
+                  local used = F[19](limit, state) -- consumedOfBucket
+                  local charged = math.min(units, math.min(2 * limit.capacity, F[51](limit)) - used) -- maxUnits
+                  if charged > 0 then
+                    F[18](limit, state, charged) -- takeFromBucket
+                    local ceiling = math.max(used + charged, limit.capacity)
+                    state[2] = ceiling * limit.rate + state[2] % limit.rate
+                  end
                 end
               end
-            else
+            elseif n <= 53 then
               F[53] = function(limit, state, cost) -- TokenBucket.waitForSlot
                 local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
                 local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
                 return math.max(delayUs - leadUs, 0)
               end
-            end
-          elseif n <= 55 then
-            if n <= 54 then
+            else
               F[54] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
                 local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
                 local before = F[19](limit, state) -- consumedOfBucket
@@ -2212,39 +2215,41 @@ if nextKey or list and list[commandAt] then
                 state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
                 return taken
               end
-            else
+            end
+          elseif n <= 56 then
+            if n <= 55 then
               F[55] = function(_limit, state) -- WindowCount.consumed
                 return state[2]
               end
+            else
+              F[56] = function(_limit, state, units) -- WindowCount.take
+                state[2] = state[2] + units
+              end
             end
-          elseif n <= 56 then
-            F[56] = function(_limit, state, units) -- WindowCount.take
-              state[2] = state[2] + units
-            end
-          else
+          elseif n <= 57 then
             F[57] = function(_limit, state, units) -- WindowCount.charge
               local capped = math.min(state[2] + units, 4000000000000000)
               state[2] = math.max(state[2], capped)
             end
+          else
+            F[58] = function(state, units, maxCount) -- WindowCount.takeUpTo
+              local added = math.max(math.min(units, maxCount - state[2]), 0)
+              state[2] = state[2] + added
+              return added
+            end
           end
-        elseif n <= 61 then
-          if n <= 59 then
-            if n <= 58 then
-              F[58] = function(state, units, maxCount) -- WindowCount.takeUpTo
-                local added = math.max(math.min(units, maxCount - state[2]), 0)
-                state[2] = state[2] + added
-                return added
-              end
-            else
+        elseif n <= 62 then
+          if n <= 60 then
+            if n <= 59 then
               F[59] = function(_limit, state, units, takenAt) -- WindowCount.give
                 if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
               end
+            else
+              F[60] = function(name) -- Entries.delete
+                if call('EXISTS', name) == 1 then call('DEL', name) end
+              end
             end
-          elseif n <= 60 then
-            F[60] = function(name) -- Entries.delete
-              if call('EXISTS', name) == 1 then call('DEL', name) end
-            end
-          else
+          elseif n <= 61 then
             F[61] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
@@ -2304,7 +2309,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[82](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[83](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -2398,7 +2403,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[81](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[82](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -2418,9 +2423,7 @@ if nextKey or list and list[commandAt] then
               end
               F[20](parts) -- Answers.pushStates
             end
-          end
-        elseif n <= 63 then
-          if n <= 62 then
+          else
             F[62] = function(key) -- Holds.list
               local entries, holds = key.ledger and key.ledger.entries or '', {}
               for offset = 1, #entries, 40 do
@@ -2429,7 +2432,9 @@ if nextKey or list and list[commandAt] then
               end
               return holds
             end
-          else
+          end
+        elseif n <= 64 then
+          if n <= 63 then
             F[63] = function(key, since) -- Holds.heldUnits
               if not key.ledger then return 0 end
               local total = 0
@@ -2438,22 +2443,22 @@ if nextKey or list and list[commandAt] then
               end
               return total
             end
-          end
-        elseif n <= 64 then
-          F[64] = function(policy, value, offset) -- readStates
-            local limits = policy.limits
-            local states = { nil }
-            for index = 1, #limits do
-              local algorithm = limits[index].algorithm
-              local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
-              if not state then
-                states = nil
-                break
+          else
+            F[64] = function(policy, value, offset) -- readStates
+              local limits = policy.limits
+              local states = { nil }
+              for index = 1, #limits do
+                local algorithm = limits[index].algorithm
+                local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+                if not state then
+                  states = nil
+                  break
+                end
+                states[index] = state
+                offset = offset + 8 * algorithm.width
               end
-              states[index] = state
-              offset = offset + 8 * algorithm.width
+              return states, offset
             end
-            return states, offset
           end
         elseif n <= 65 then
           F[65] = function(key) -- readUnusualValue
@@ -2462,7 +2467,7 @@ if nextKey or list and list[commandAt] then
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[118](key) -- readBlockAndInactive
+                offset = F[120](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -2473,7 +2478,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[117](key).choice = choice -- unshare
+              F[119](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -2483,45 +2488,45 @@ if nextKey or list and list[commandAt] then
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
               states, ledgerAt = F[64](policy, value, statesAt) -- readStates
             else
-              states, ledgerAt = F[100](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[102](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
             if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
             return true
           end
-        else
+        elseif n <= 66 then
           F[66] = function(limit, state, units) -- unitsToTake
             if not (limit.isSoft and limit.isTokenBucket) then return units end
             local left = limit.capacity - limit.algorithm.consumed(limit, state)
             return math.min(units, math.max(left, 0))
           end
+        else
+          F[67] = function(key, units) -- KeyState.charge
+            for index, limit in ipairs(key.limits) do
+              local state = key.states[index]
+              limit.algorithm.advance(limit, state)
+              limit.algorithm.charge(limit, state, F[66](limit, state, units)) -- unitsToTake
+            end
+          end
         end
-      elseif n <= 75 then
-        if n <= 70 then
-          if n <= 68 then
-            if n <= 67 then
-              F[67] = function(key, units) -- KeyState.charge
-                for index, limit in ipairs(key.limits) do
-                  local state = key.states[index]
-                  limit.algorithm.advance(limit, state)
-                  limit.algorithm.charge(limit, state, F[66](limit, state, units)) -- unitsToTake
-                end
-              end
-            else
+      elseif n <= 76 then
+        if n <= 71 then
+          if n <= 69 then
+            if n <= 68 then
               F[68] = function(count) -- Numbers.formatOf
                 return '<' .. string.rep('d', count)
               end
-            end
-          elseif n <= 69 then
-            F[69] = function(count) -- Numbers.zeros
-              local numbers = { nil, nil, nil, nil }
-              for index = 1, count do
-                numbers[index] = 0
+            else
+              F[69] = function(count) -- Numbers.zeros
+                local numbers = { nil, nil, nil, nil }
+                for index = 1, count do
+                  numbers[index] = 0
+                end
+                return numbers
               end
-              return numbers
             end
-          else
+          elseif n <= 70 then
             F[70] = function(key, action, id) -- advanceAndRun
               local firstUnits, firstEnd = nil, 2 ^ 1024
               for index = 1, #key.limits do
@@ -2534,12 +2539,10 @@ if nextKey or list and list[commandAt] then
               end
               return firstUnits, firstEnd
             end
-          end
-        elseif n <= 72 then
-          if n <= 71 then
+          else
             F[71] = function(key, action, id) -- runOnInactive
               local isHeld = false
-              local inactive = F[119](key) -- Metadata.loadInactive
+              local inactive = F[121](key) -- Metadata.loadInactive
               for _2, count in ipairs(inactive) do
                 if count.limit.kind == 'concurrency' then
                   local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -2548,17 +2551,19 @@ if nextKey or list and list[commandAt] then
               end
               return isHeld
             end
-          else
+          end
+        elseif n <= 73 then
+          if n <= 72 then
             F[72] = function(key, id) -- isHeldAnywhere
               local isHeld = key.policy.hasPermits and F[70](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
               if key.metadata.inactiveUntil > now and F[71](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
               return isHeld
             end
-          end
-        elseif n <= 73 then
-          F[73] = function(limit, state, id) -- releaseFromInactive
-            limit.algorithm.advance(limit, state)
-            return F[35](limit, state, id) -- Concurrency.release
+          else
+            F[73] = function(limit, state, id) -- releaseFromInactive
+              limit.algorithm.advance(limit, state)
+              return F[35](limit, state, id) -- Concurrency.release
+            end
           end
         elseif n <= 74 then
           F[74] = function(key, id) -- releaseEverywhere
@@ -2566,7 +2571,7 @@ if nextKey or list and list[commandAt] then
             if key.metadata.inactiveUntil > now and F[71](key, F[73], id) then return true end -- runOnInactive, releaseFromInactive
             return wasHeld
           end
-        else
+        elseif n <= 75 then
           F[75] = function(key) -- advancesWithoutWrites
             if not (key.metadata == key.policy.metadata) then return false end
             local limits = key.policy.limits
@@ -2576,52 +2581,64 @@ if nextKey or list and list[commandAt] then
             end
             return true
           end
+        else
+          F[76] = function(key, id) -- Permits.find
+            local units, ends = F[70](key, F[34], id) -- advanceAndRun, Concurrency.find
+            return units and { units = units, ends = ends }
+          end
         end
-      elseif n <= 79 then
-        if n <= 77 then
-          if n <= 76 then
-            F[76] = function(key, id) -- Permits.find
-              local units, ends = F[70](key, F[34], id) -- advanceAndRun, Concurrency.find
-              return units and { units = units, ends = ends }
-            end
-          else
+      elseif n <= 80 then
+        if n <= 78 then
+          if n <= 77 then
             F[77] = function(position, id) -- Permits.extend
               if not F[72](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
               return F[70](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
             end
+          else
+            F[78] = function(position, ttlUs, request, hash) -- Records.fromArguments
+              if not position then return nil end
+              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+            end
           end
-        elseif n <= 78 then
-          F[78] = function(position, ttlUs, request, hash) -- Records.fromArguments
-            if not position then return nil end
-            return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+        elseif n <= 79 then
+          F[79] = function(position) -- Records.read
+            local value = values[position]
+            if not value then return nil end
+            local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+            if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
+            if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then return nil end
+            local missingBytes = partsAt + partsBytes - (#value + 1)
+            if missingBytes % 8 ~= 0 then return nil end
+            if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+            return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
           end
         else
-          F[79] = function(record) -- Records.isRefund
+          F[80] = function(record) -- Records.isRefund
             return string.sub(record.request, 1, 1) == '-'
           end
         end
-      elseif n <= 81 then
-        if n <= 80 then
-          F[80] = function(position, value, ttlUs) -- storeRecord
+      elseif n <= 82 then
+        if n <= 81 then
+          F[81] = function(position, value, ttlUs) -- Records.store
             values[position] = value
             call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
           end
         else
-          F[81] = function(position, status, ends) -- Records.setStatusAndEnd
+          F[82] = function(position, status, ends) -- Records.setStatusAndEnd
             local rest = string.sub(values[position], 10)
-            F[80](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
+            F[81](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
           end
         end
-      elseif n <= 82 then
-        F[82] = function(parts) -- indexByKeyName
+      elseif n <= 83 then
+        F[83] = function(parts) -- indexByKeyName
           local byName = {}
           for _2, part in ipairs(parts) do
             byName[KEYS[part.position]] = part
           end
           return byName
         end
-      elseif n <= 83 then
-        F[83] = function(parts, permitId) -- Settle.run
+      elseif n <= 84 then
+        F[84] = function(parts, permitId, tombstone) -- Settle.run
           local isDone = false
           for index = 1, #parts do
             local position = parts[index].recordPosition
@@ -2671,7 +2688,7 @@ if nextKey or list and list[commandAt] then
                         part = likely
                         break
                       end
-                      parts.byKeyName = parts.byKeyName or F[82](parts) -- indexByKeyName
+                      parts.byKeyName = parts.byKeyName or F[83](parts) -- indexByKeyName
                       part = parts.byKeyName[keyName]
                     until true
                     if part and isOpen then
@@ -2729,7 +2746,7 @@ if nextKey or list and list[commandAt] then
                               local marks2, lacking2
                               repeat
                                 local zeros = string.rep('\000', 512)
-                                local oldCounts = F[104](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                local oldCounts = F[106](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                 if not oldCounts then
                                   marks2, lacking2 = nil
                                   break
@@ -2758,13 +2775,13 @@ if nextKey or list and list[commandAt] then
                                   end
                                   oldMarks, oldLacking = marks3, nil
                                 until true
-                                F[143](policy) -- Rules.nameLimits
-                                local kept = F[151](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                F[145](policy) -- Rules.nameLimits
+                                local kept = F[153](oldCounts, policy.limits) -- SameLimit.keptCounts
                                 local marks3, lacking3 = {}, {}
                                 for index3, limit in ipairs(policy.limits) do
                                   local count2 = kept[index3]
                                   if count2 then
-                                    marks3[index3] = F[126](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                    marks3[index3] = F[128](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                     lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                   else
                                     marks3[index3], lacking3[index3] = 0, cost
@@ -2820,7 +2837,7 @@ if nextKey or list and list[commandAt] then
                                   local limit2, state2 = key.limits[index3], key.states[index3]
                                   local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                   local fullAt = state2[1] > now and state2[1] or now
-                                  local newestMark = refunds and F[129](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                  local newestMark = refunds and F[131](refunds, fullAt) or fullAt -- Refunds.positionOf
                                   local returnsAt
                                   repeat
                                     if mark and refunds then
@@ -2837,7 +2854,7 @@ if nextKey or list and list[commandAt] then
                                   local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                   if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                                     local hasMark = mark and mark ~= 2 ^ 1024
-                                    key.ledger.refunds = key.ledger.refunds or F[133](key, '') -- Refunds.decode
+                                    key.ledger.refunds = key.ledger.refunds or F[135](key, '') -- Refunds.decode
                                     do
                                       local refunds2 = key.ledger.refunds[index3]
                                       local position3 = hasMark and mark or newestMark - givenUs
@@ -2917,6 +2934,12 @@ if nextKey or list and list[commandAt] then
             until true
             isDone = isDone or isReleased
           end
+          if tombstone and not isDone then
+            for _2, part in ipairs(parts) do
+              local position = part.recordPosition
+              if position and not F[79](position) and not F[86](position) then F[81](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+            end
+          end
           do
             local item = isDone and 1 or 0
             length = length + 1
@@ -2925,7 +2948,7 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       else
-        F[84] = function(limit, state, span, takesDebt) -- chargeSpan
+        F[85] = function(limit, state, span, takesDebt) -- chargeSpan
           if limit.kind == 'bucket' then
             return F[54](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
           elseif limit.kind == 'fixed-window' then
@@ -2938,16 +2961,24 @@ if nextKey or list and list[commandAt] then
           return 0
         end
       end
-    elseif n <= 119 then
-      if n <= 101 then
-        if n <= 92 then
-          if n <= 88 then
-            if n <= 86 then
-              if n <= 85 then
-                F[85] = function(waiter, index, delay) -- yieldToOlder
+    elseif n <= 120 then
+      if n <= 102 then
+        if n <= 93 then
+          if n <= 89 then
+            if n <= 87 then
+              if n <= 86 then
+                F[86] = function(position) -- Tombstones.read
+                  local value = values[position]
+                  local tombstone = value and string.sub(value, 9)
+                  if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
+                  local ends = unpackNumbers('<d', value)
+                  return ends > now and tombstone or nil
+                end
+              else
+                F[87] = function(waiter, index, delay) -- yieldToOlder
                   local yieldUs
                   repeat
-                    local oldest = F[124](waiter.queues[index]) -- readOldest
+                    local oldest = F[126](waiter.queues[index]) -- readOldest
                     if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                       yieldUs = 0
                       break
@@ -2958,17 +2989,17 @@ if nextKey or list and list[commandAt] then
                   if yieldUs == 0 then return delay end
                   return { waitUs = yieldUs, waits = delay and delay.waits }
                 end
-              else
-                F[86] = function(parts, delays) -- longestWait
-                  local longestUs = 0
-                  for index, part in ipairs(parts) do
-                    if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
-                  end
-                  return longestUs
-                end
               end
-            elseif n <= 87 then
-              F[87] = function(parts, waiter) -- Waits.decide
+            elseif n <= 88 then
+              F[88] = function(parts, delays) -- longestWait
+                local longestUs = 0
+                for index, part in ipairs(parts) do
+                  if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
+                end
+                return longestUs
+              end
+            else
+              F[89] = function(parts, waiter) -- Waits.decide
                 local delays, hasSharedDenial = nil, false
                 for index = 1, #parts do
                   local part = parts[index]
@@ -2976,7 +3007,7 @@ if nextKey or list and list[commandAt] then
                   local key = changed[position] or F[3](position, false) -- KeyReader.read
                   changed[position] = key
                   local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-                  if waiter and not (delay and delay.waitUs > 0) then delay = F[85](waiter, index, delay) end -- yieldToOlder
+                  if waiter and not (delay and delay.waitUs > 0) then delay = F[87](waiter, index, delay) end -- yieldToOlder
                   if delay then
                     delays = delays or {}
                     delays[index] = delay
@@ -3027,7 +3058,7 @@ if nextKey or list and list[commandAt] then
                             end
                             addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                           until true
-                          local total = addition and F[153](key, addition) -- Tallies.add
+                          local total = addition and F[155](key, addition) -- Tallies.add
                           if addition == nil or total > limit.capacity then isCertain = true end
                         end
                       end
@@ -3041,7 +3072,7 @@ if nextKey or list and list[commandAt] then
                       local delay = delays[index] or { waitUs = 0 }
                       delay.blockedUs = caller.blockedUs
                       if blockUs > 0 and caller.hasCertainExcess then
-                        F[121](key, blockUs) -- Metadata.block
+                        F[123](key, blockUs) -- Metadata.block
                         delay.blockedUs = blockUs
                       end
                       delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -3049,19 +3080,19 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                return F[86](parts, delays), delays -- longestWait
+                return F[88](parts, delays), delays -- longestWait
               end
-            else
-              F[88] = function(parts) -- Answers.pushPeeks
+            end
+          elseif n <= 91 then
+            if n <= 90 then
+              F[90] = function(parts) -- Answers.pushPeeks
                 for index = 1, #parts do
                   local key = F[21](parts[index].position) -- Keys.forPeek
                   F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
                 end
               end
-            end
-          elseif n <= 90 then
-            if n <= 89 then
-              F[89] = function(key, heldUnits, choice) -- Answers.pushPrefix
+            else
+              F[91] = function(key, heldUnits, choice) -- Answers.pushPrefix
                 local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
                 if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
                   do
@@ -3071,26 +3102,26 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-            else
-              F[90] = function(status, instant, permit) -- pushRetryStatus
+            end
+          elseif n <= 92 then
+            F[92] = function(status, instant, permit) -- pushRetryStatus
+              length = length + 1
+              items[length] = status
+              length = length + 1
+              items[length] = instant
+              do
+                local item = permit and permit.units or 0
                 length = length + 1
-                items[length] = status
+                items[length] = item
+              end
+              do
+                local item = permit and permit.ends - now or 0
                 length = length + 1
-                items[length] = instant
-                do
-                  local item = permit and permit.units or 0
-                  length = length + 1
-                  items[length] = item
-                end
-                do
-                  local item = permit and permit.ends - now or 0
-                  length = length + 1
-                  items[length] = item
-                end
+                items[length] = item
               end
             end
-          elseif n <= 91 then
-            F[91] = function(parts, recordedParts, permitId) -- findRecordedPermit
+          else
+            F[93] = function(parts, recordedParts, permitId) -- findRecordedPermit
               local first, isLost = nil, false
               for index = 1, math.min(#parts, #recordedParts) do
                 local position = parts[index].position
@@ -3103,81 +3134,81 @@ if nextKey or list and list[commandAt] then
               end
               return first, isLost
             end
-          else
-            F[92] = function(parts, reference, permitId) -- Answers.repeatRecorded
-              local record
-              repeat
-                local position = reference.position
-                local value = values[position]
-                if not value then
-                  record = nil
-                  break
+          end
+        elseif n <= 97 then
+          if n <= 95 then
+            if n <= 94 then
+              F[94] = function(parts, reference, permitId) -- Answers.repeatRecorded
+                local record
+                repeat
+                  local position = reference.position
+                  local value = values[position]
+                  if not value then
+                    record = nil
+                    break
+                  end
+                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                    record = nil
+                    break
+                  end
+                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                    record = nil
+                    break
+                  end
+                  local missingBytes = partsAt + partsBytes - (#value + 1)
+                  if missingBytes % 8 ~= 0 then
+                    record = nil
+                    break
+                  end
+                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+                until true
+                if not record then return false end
+                if record.request ~= reference.request then
+                  length = length + 1
+                  items[length] = 2
+                  return true
                 end
-                local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                  record = nil
-                  break
+                local parts2 = { nil }
+                local offset = record.partsAt
+                while offset <= #record.value do
+                  local value = record.value
+                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                  local answerAt = afterFlags - 8
+                  local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                  parts2[#parts2 + 1], offset = part, part.nextAt
                 end
-                if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                  record = nil
-                  break
-                end
-                local missingBytes = partsAt + partsBytes - (#value + 1)
-                if missingBytes % 8 ~= 0 then
-                  record = nil
-                  break
-                end
-                if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-                record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
-              until true
-              if not record then return false end
-              if record.request ~= reference.request then
-                length = length + 1
-                items[length] = 2
-                return true
-              end
-              local parts2 = { nil }
-              local offset = record.partsAt
-              while offset <= #record.value do
-                local value = record.value
-                local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
-                local answerAt = afterFlags - 8
-                local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                parts2[#parts2 + 1], offset = part, part.nextAt
-              end
-              local permit, isPermitLost = nil, false
-              if permitId then permit, isPermitLost = F[91](parts, parts2, permitId) end -- findRecordedPermit
-              local isRevoked = record.status == 'U' or isPermitLost
-              local isAllowed = not isRevoked and record.status ~= 'D'
-              local hasSameLimits = record.hash == reference.hash
-              if hasSameLimits and not isRevoked then
-                F[90](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
-                for _2, part in ipairs(parts2) do
-                  for offset2 = part.answerAt, part.nextAt - 1, 8 do
-                    local number = unpackNumbers('<d', part.value, offset2)
-                    length = length + 1
-                    items[length] = number
+                local permit, isPermitLost = nil, false
+                if permitId then permit, isPermitLost = F[93](parts, parts2, permitId) end -- findRecordedPermit
+                local isRevoked = record.status == 'U' or isPermitLost
+                local isAllowed = not isRevoked and record.status ~= 'D'
+                local hasSameLimits = record.hash == reference.hash
+                if hasSameLimits and not isRevoked then
+                  F[92](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  for _2, part in ipairs(parts2) do
+                    for offset2 = part.answerAt, part.nextAt - 1, 8 do
+                      local number = unpackNumbers('<d', part.value, offset2)
+                      length = length + 1
+                      items[length] = number
+                    end
+                  end
+                else
+                  if isAllowed then
+                    F[92](4, record.answeredAt, permit) -- pushRetryStatus
+                  else
+                    F[92](3, record.ends) -- pushRetryStatus
+                  end
+                  if F[80](record) then -- Records.isRefund
+                    F[20](parts) -- Answers.pushStates
+                  else
+                    F[90](parts) -- Answers.pushPeeks
                   end
                 end
-              else
-                if isAllowed then
-                  F[90](4, record.answeredAt, permit) -- pushRetryStatus
-                else
-                  F[90](3, record.ends) -- pushRetryStatus
-                end
-                if F[79](record) then -- Records.isRefund
-                  F[20](parts) -- Answers.pushStates
-                else
-                  F[88](parts) -- Answers.pushPeeks
-                end
+                return true
               end
-              return true
-            end
-          end
-        elseif n <= 96 then
-          if n <= 94 then
-            if n <= 93 then
-              F[93] = function(parts, permitId) -- Answers.repeatHeld
+            else
+              F[95] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
@@ -3186,96 +3217,96 @@ if nextKey or list and list[commandAt] then
                   end
                 end
                 if not first then return false end
-                F[90](5, now, first) -- pushRetryStatus
+                F[92](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
-            else
-              F[94] = function(count) -- isInUse
-                return F[106](count) > now -- Counts.endOf
-              end
             end
-          elseif n <= 95 then
-            F[95] = function(count, limit) -- overflows
-              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[107](count) > limit.capacity -- Counts.usedOf
+          elseif n <= 96 then
+            F[96] = function(count) -- isInUse
+              return F[108](count) > now -- Counts.endOf
             end
           else
-            F[96] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[145](count.limit, limit) -- SameLimit.hasSameFamily
-            end
-          end
-        elseif n <= 98 then
-          if n <= 97 then
-            F[97] = function(counts) -- fullestOf
-              local fullest = counts[1]
-              for index = 2, #counts do
-                if F[107](counts[index]) > F[107](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
-              end
-              return fullest
-            end
-          else
-            F[98] = function(count, limit) -- continueCount
-              local oldLimit, oldState = count.limit, count.state
-              if oldLimit.rule == limit.rule then
-                return { unpack(oldState) }
-              elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
-              local state = F[69](limit.algorithm.width) -- Numbers.zeros
-              if limit.kind == 'bucket' then
-                do
-                  local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
-                  local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.rate) / oldLimit.rate)
-                  local units = math.min(math.ceil(level2), limit.capacity)
-                  F[18](limit, state, units) -- takeFromBucket
-                  local refilled = math.max(units - level2, 0)
-                  state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
-                end
-              elseif limit.kind == 'sliding-window' then
-                do
-                  local entries
-                  repeat
-                    local entries2 = {}
-                    for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
-                      local instant, units = unpackNumbers('<dd', entry)
-                      entries2[index] = { instant = instant, units = units }
-                    end
-                    if #entries2 == 0 then
-                      entries = { { instant = oldState[2], units = oldState[1] } }
-                      break
-                    end
-                    entries = entries2
-                  until true
-                  state[1] = now - now % limit.windowUs
-                  for _2, entry in ipairs(entries) do
-                    if entry.instant >= state[1] then
-                      state[2] = state[2] + entry.units
-                    elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
-                  end
-                end
-              elseif limit.kind == 'sliding-log' then
-                do
-                  local instant, units = oldState[1], oldState[2]
-                  if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
-                end
-              end
-              return state
+            F[97] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[109](count) > limit.capacity -- Counts.usedOf
             end
           end
         elseif n <= 99 then
-          F[99] = function(limit, merged) -- startCount
-            local state, units = F[69](limit.algorithm.width), F[108](merged) -- Numbers.zeros, Counts.mergedUnits
+          if n <= 98 then
+            F[98] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[147](count.limit, limit) -- SameLimit.hasSameFamily
+            end
+          else
+            F[99] = function(counts) -- fullestOf
+              local fullest = counts[1]
+              for index = 2, #counts do
+                if F[109](counts[index]) > F[109](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+              end
+              return fullest
+            end
+          end
+        elseif n <= 100 then
+          F[100] = function(count, limit) -- continueCount
+            local oldLimit, oldState = count.limit, count.state
+            if oldLimit.rule == limit.rule then
+              return { unpack(oldState) }
+            elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
+            local state = F[69](limit.algorithm.width) -- Numbers.zeros
+            if limit.kind == 'bucket' then
+              do
+                local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
+                local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.rate) / oldLimit.rate)
+                local units = math.min(math.ceil(level2), limit.capacity)
+                F[18](limit, state, units) -- takeFromBucket
+                local refilled = math.max(units - level2, 0)
+                state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
+              end
+            elseif limit.kind == 'sliding-window' then
+              do
+                local entries
+                repeat
+                  local entries2 = {}
+                  for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
+                    local instant, units = unpackNumbers('<dd', entry)
+                    entries2[index] = { instant = instant, units = units }
+                  end
+                  if #entries2 == 0 then
+                    entries = { { instant = oldState[2], units = oldState[1] } }
+                    break
+                  end
+                  entries = entries2
+                until true
+                state[1] = now - now % limit.windowUs
+                for _2, entry in ipairs(entries) do
+                  if entry.instant >= state[1] then
+                    state[2] = state[2] + entry.units
+                  elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
+                end
+              end
+            elseif limit.kind == 'sliding-log' then
+              do
+                local instant, units = oldState[1], oldState[2]
+                if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
+              end
+            end
+            return state
+          end
+        elseif n <= 101 then
+          F[101] = function(limit, merged) -- startCount
+            local state, units = F[69](limit.algorithm.width), F[110](merged) -- Numbers.zeros, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
             end
             return state
           end
-        elseif n <= 100 then
-          F[100] = function(key, rulesAt) -- ChangedLimits.carryOver
-            local counts, ledgerAt = F[104](key.value, rulesAt, key.name) -- Counts.decode
+        else
+          F[102] = function(key, rulesAt) -- ChangedLimits.carryOver
+            local counts, ledgerAt = F[106](key.value, rulesAt, key.name) -- Counts.decode
             if not counts or #counts == 0 then return nil end
-            F[143](key.policy) -- Rules.nameLimits
-            local predecessors = F[151](counts, key.limits) -- SameLimit.keptCounts
-            local oldInactive, merged = F[119](key) -- Metadata.loadInactive
+            F[145](key.policy) -- Rules.nameLimits
+            local predecessors = F[153](counts, key.limits) -- SameLimit.keptCounts
+            local oldInactive, merged = F[121](key) -- Metadata.loadInactive
             for _2, count in ipairs(oldInactive) do
               counts[#counts + 1] = count
             end
@@ -3291,8 +3322,8 @@ if nextKey or list and list[commandAt] then
                 end
                 local candidates = {}
                 for _2, count2 in ipairs(counts) do
-                  local belongsToLimit = count2 == predecessor or F[96](count2, limit) -- wasLeftBy
-                  if belongsToLimit and F[94](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                  local belongsToLimit = count2 == predecessor or F[98](count2, limit) -- wasLeftBy
+                  if belongsToLimit and F[96](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                 end
                 local ownCounts, obsoleteByCandidate2 = {}, {}
                 for _2, count2 in ipairs(candidates) do
@@ -3300,9 +3331,9 @@ if nextKey or list and list[commandAt] then
                   obsoleteByCandidate2[count2] = hasSameId
                   if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                 end
-                local fullestOwn = F[97](ownCounts) -- fullestOf
-                if fullestOwn and F[95](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                count, obsoleteByCandidate = F[97](candidates), obsoleteByCandidate2 -- fullestOf
+                local fullestOwn = F[99](ownCounts) -- fullestOf
+                if fullestOwn and F[97](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                count, obsoleteByCandidate = F[99](candidates), obsoleteByCandidate2 -- fullestOf
               until true
               for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                 isObsolete[candidate] = isCandidateObsolete
@@ -3341,73 +3372,73 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 until true
               end
-              states[index] = count and F[98](count, limit) or F[99](limit, merged) -- continueCount, startCount
+              states[index] = count and F[100](count, limit) or F[101](limit, merged) -- continueCount, startCount
             end
             local inactive = {}
             for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[94](count) then inactive[#inactive + 1] = count end -- isInUse
+              if not isObsolete[count] and F[96](count) then inactive[#inactive + 1] = count end -- isInUse
             end
             do
               local metadata = key.metadata
               while #inactive > 16 do
                 local nextToMerge = 1
                 for index = 2, #inactive do
-                  if F[110](inactive[index]) < F[110](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                  if F[112](inactive[index]) < F[112](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                 end
                 local count = table.remove(inactive, nextToMerge)
-                metadata.merged = F[109](metadata.merged, count) -- mergeCount
+                metadata.merged = F[111](metadata.merged, count) -- mergeCount
               end
               metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
               for _2, count in ipairs(inactive) do
-                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[106](count)) -- Counts.endOf
+                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[108](count)) -- Counts.endOf
               end
             end
             return states, ledgerAt
           end
-        else
-          F[101] = function(position, cost) -- checkOnce
-            local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
-            local watchedParts = key.policy.hasThresholds and { { position = position } }
-            local levelsBefore = watchedParts and F[114](watchedParts) -- Levels.ofParts
-            local delay = F[5](key, cost) -- KeyState.peek
-            local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-            local heldUnits = not isTaken and key.ledger and F[63](key) or 0 -- Holds.heldUnits
-            F[89](key, heldUnits, '') -- Answers.pushPrefix
-            if isTaken then F[10](key, cost) end -- KeyState.take
-            for index, limit in ipairs(key.limits) do
-              local state = key.states[index]
-              local takenBit = isTaken and index == 1 and 1 or 0
-              do
-                local item = 2 * (state[1] - now) + takenBit
-                length = length + 1
-                items[length] = item
-              end
-              if not (limit.unitTicks == 0) then
-                for number = 2, #state do
+        end
+      elseif n <= 111 then
+        if n <= 106 then
+          if n <= 104 then
+            if n <= 103 then
+              F[103] = function(position, cost) -- checkOnce
+                local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
+                local watchedParts = key.policy.hasThresholds and { { position = position } }
+                local levelsBefore = watchedParts and F[116](watchedParts) -- Levels.ofParts
+                local delay = F[5](key, cost) -- KeyState.peek
+                local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
+                local heldUnits = not isTaken and key.ledger and F[63](key) or 0 -- Holds.heldUnits
+                F[91](key, heldUnits, '') -- Answers.pushPrefix
+                if isTaken then F[10](key, cost) end -- KeyState.take
+                for index, limit in ipairs(key.limits) do
+                  local state = key.states[index]
+                  local takenBit = isTaken and index == 1 and 1 or 0
                   do
-                    local item = state[number]
+                    local item = 2 * (state[1] - now) + takenBit
                     length = length + 1
                     items[length] = item
                   end
+                  if not (limit.unitTicks == 0) then
+                    for number = 2, #state do
+                      do
+                        local item = state[number]
+                        length = length + 1
+                        items[length] = item
+                      end
+                    end
+                  end
                 end
+                if levelsBefore then F[117](levelsBefore, F[116](watchedParts)) end -- Levels.push, Levels.ofParts
               end
-            end
-            if levelsBefore then F[115](levelsBefore, F[114](watchedParts)) end -- Levels.push, Levels.ofParts
-          end
-        end
-      elseif n <= 110 then
-        if n <= 105 then
-          if n <= 103 then
-            if n <= 102 then
-              F[102] = function(parts, blockUs) -- blockKey
+            else
+              F[104] = function(parts, blockUs) -- blockKey
                 local position = parts[1].position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 if blockUs then
-                  F[121](key, blockUs) -- Metadata.block
+                  F[123](key, blockUs) -- Metadata.block
                 else
                   do
-                    local metadata = F[117](key) -- unshare
+                    local metadata = F[119](key) -- unshare
                     metadata.blockedUntil, metadata.blockUs = 0, 0
                   end
                 end
@@ -3415,22 +3446,22 @@ if nextKey or list and list[commandAt] then
                 items[length] = 1
                 F[20](parts) -- Answers.pushStates
               end
-            else
-              F[103] = function(parts) -- peekKeys
-                length = length + 1
-                items[length] = 0
-                F[88](parts) -- Answers.pushPeeks
-              end
             end
-          elseif n <= 104 then
-            F[104] = function(text, offset, keyName) -- Counts.decode
+          elseif n <= 105 then
+            F[105] = function(parts) -- peekKeys
+              length = length + 1
+              items[length] = 0
+              F[90](parts) -- Answers.pushPeeks
+            end
+          else
+            F[106] = function(text, offset, keyName) -- Counts.decode
               local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
               if not rules then return nil end
               local counts = {}
               for limitText in string.gmatch(rules, '[^;]+') do
                 local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[141](rule) or F[142](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[139](limit, limitText) end -- setIdentity
+                local limit = F[143](rule) or F[144](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[141](limit, limitText) end -- setIdentity
                 if not limit or #counts == 64 then return nil end
                 local width = limit.algorithm.width
                 local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3441,8 +3472,10 @@ if nextKey or list and list[commandAt] then
               end
               return counts, stateAt
             end
-          else
-            F[105] = function(counts) -- Counts.encode
+          end
+        elseif n <= 108 then
+          if n <= 107 then
+            F[107] = function(counts) -- Counts.encode
               local texts, states = {}, ''
               for index, count in ipairs(counts) do
                 texts[index] = count.limit.text
@@ -3450,49 +3483,47 @@ if nextKey or list and list[commandAt] then
               end
               return table.concat(texts, ';') .. '|' .. states
             end
-          end
-        elseif n <= 107 then
-          if n <= 106 then
-            F[106] = function(count) -- Counts.endOf
+          else
+            F[108] = function(count) -- Counts.endOf
               local limit = count.limit
               if not limit.kind then return now end
               return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
             end
-          else
-            F[107] = function(count) -- Counts.usedOf
-              local limit = count.limit
-              if not limit.kind or limit.kind == 'concurrency' then
-                return 0
-              elseif limit.kind == 'sliding-log' then
-                return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
-              elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-              local copy = { unpack(count.state) }
-              limit.algorithm.advance(limit, copy)
-              return limit.algorithm.consumed(limit, copy)
-            end
           end
-        elseif n <= 108 then
-          F[108] = function(merged) -- Counts.mergedUnits
+        elseif n <= 109 then
+          F[109] = function(count) -- Counts.usedOf
+            local limit = count.limit
+            if not limit.kind or limit.kind == 'concurrency' then
+              return 0
+            elseif limit.kind == 'sliding-log' then
+              return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
+            elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
+            local copy = { unpack(count.state) }
+            limit.algorithm.advance(limit, copy)
+            return limit.algorithm.consumed(limit, copy)
+          end
+        elseif n <= 110 then
+          F[110] = function(merged) -- Counts.mergedUnits
             if now >= merged.ends then
               return 0
             elseif now <= merged.from then return merged.units end
             return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
           end
-        elseif n <= 109 then
-          F[109] = function(merged, count) -- mergeCount
-            local ends = F[106](count) -- Counts.endOf
-            local from = count.limit.kind == 'bucket' and now or ends
-            return { units = math.max(F[108](merged), F[107](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
-          end
         else
-          F[110] = function(count) -- mergeRankOf
-            return count.limit.kind == 'concurrency' and 2 ^ 53 or F[106](count) -- Counts.endOf
+          F[111] = function(merged, count) -- mergeCount
+            local ends = F[108](count) -- Counts.endOf
+            local from = count.limit.kind == 'bucket' and now or ends
+            return { units = math.max(F[110](merged), F[109](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
           end
         end
-      elseif n <= 114 then
-        if n <= 112 then
-          if n <= 111 then
-            F[111] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+      elseif n <= 115 then
+        if n <= 113 then
+          if n <= 112 then
+            F[112] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[108](count) -- Counts.endOf
+            end
+          else
+            F[113] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
               local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
               local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[78](...) } -- Records.fromArguments
               if hold then
@@ -3501,166 +3532,168 @@ if nextKey or list and list[commandAt] then
               end
               return options
             end
-          else
-            F[112] = function(parts, ...) -- Give.run
-              local options = F[111](...) -- readOptions
-              local record, units = options.record, parts[1].cost
-              local isRollback = options.takeRecordPosition ~= false
-              if isRollback then
-                do
-                  local position = options.takeRecordPosition
-                  local deniedUs = options.deniedUs
-                  local record2, record_ends = nil
-                  repeat
-                    local value = values[position]
-                    if not value then
-                      record2, record_ends = nil
-                      break
-                    end
-                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                      record2, record_ends = nil
-                      break
-                    end
-                    if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                      record2, record_ends = nil
-                      break
-                    end
-                    local missingBytes = partsAt + partsBytes - (#value + 1)
-                    if missingBytes % 8 ~= 0 then
-                      record2, record_ends = nil
-                      break
-                    end
-                    if missingBytes ~= 0 then partsAt = #value + 1 end
-                    record2, record_ends = true, ends
-                  until true
-                  if record2 then F[81](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
-                end
-              end
-              if record and F[92](parts, record) then return end -- Answers.repeatRecorded
-              local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- KeyReader.read
-              changed[position] = key
-              local isGiven
-              repeat
-                local receipt = options.receipt
-                local ledger = key.ledger and F[16](key) -- Ledger.open
-                if ledger and receipt.takenAt <= ledger.resetAt then
-                  isGiven = false
-                  break
-                end
-                for index = 1, #key.limits do
-                  local limit, state = key.limits[index], key.states[index]
-                  local given = receipt.lacking and units - receipt.lacking[index] or units
-                  local mark = receipt.marks and receipt.marks[index]
-                  limit.algorithm.advance(limit, state)
-                  if given > 0 and ledger and limit.isTokenBucket then
-                    do
-                      local takenAt = receipt.takenAt
-                      local limit2, state2 = key.limits[index], key.states[index]
-                      local refunds = key.ledger.refunds and key.ledger.refunds[index]
-                      local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[129](refunds, fullAt) or fullAt -- Refunds.positionOf
-                      local returnsAt
-                      repeat
-                        if mark and refunds then
-                          local instant = mark - refunds.baseSum
-                          for index2, refundPosition in ipairs(refunds.positions) do
-                            if refundPosition > mark then break end
-                            instant = instant - refunds.sizes[index2]
-                          end
-                          returnsAt = instant
-                          break
-                        end
-                        returnsAt = mark or takenAt
-                      until true
-                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                      if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                        local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[133](key, '') -- Refunds.decode
-                        do
-                          local refunds2 = key.ledger.refunds[index]
-                          local position2 = hasMark and mark or newestMark - givenUs
-                          local positions, sizes = refunds2.positions, refunds2.sizes
-                          local index2 = 1
-                          while positions[index2] and positions[index2] <= position2 do
-                            index2 = index2 + 1
-                          end
-                          table.insert(positions, index2, position2)
-                          table.insert(sizes, index2, givenUs)
-                          while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                            refunds2.baseSum = refunds2.baseSum + sizes[1]
-                            table.remove(positions, 1)
-                            table.remove(sizes, 1)
-                          end
-                          if #positions > 64 then
-                            do
-                              local nearest = 2
-                              for index3 = 3, #positions do
-                                if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
-                              end
-                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                              table.remove(positions, nearest)
-                              table.remove(sizes, nearest)
-                            end
-                          end
-                        end
-                      end
-                    end
-                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
-                end
-                isGiven = true
-              until true
-              if isGiven and options.hold then
-                do
-                  local reservation = options.hold
-                  local addedUnits = -units
-                  local ledger = key.ledger or F[16](key) -- Ledger.open
-                  local entries, isHeld
-                  repeat
-                    local entries2 = ledger.entries
-                    local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
-                    local ownUnits, kept, otherHolds = addedUnits, '', 0
-                    for offset = 1, #entries2, 40 do
-                      local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                      local isHold = name == '        '
-                      if isHold and ends == ownEnd and periodStart == reservation.periodStart then
-                        ownUnits = ownUnits + units2
-                      elseif not isHold or ends > now then
-                        kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                        otherHolds = otherHolds + (isHold and 1 or 0)
-                      end
-                    end
-                    if ownUnits <= 0 or otherHolds >= 128 then
-                      entries, isHeld = kept, false
-                      break
-                    end
-                    entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
-                  until true
-                  ledger.entries = entries
-                  if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
-                end
-              end
+          end
+        elseif n <= 114 then
+          F[114] = function(parts, ...) -- Give.run
+            local options = F[113](...) -- readOptions
+            local record, units = options.record, parts[1].cost
+            local isRollback = options.takeRecordPosition ~= false
+            if isRollback then
               do
-                local item = isGiven and 1 or 0
-                length = length + 1
-                items[length] = item
-              end
-              local answerAt = length + 1
-              F[20](parts) -- Answers.pushStates
-              if record then
-                local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
-                F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+                local position = options.takeRecordPosition
+                local deniedUs = options.deniedUs
+                local record2, record_ends = nil
+                repeat
+                  local value = values[position]
+                  if not value then
+                    record2, record_ends = nil
+                    break
+                  end
+                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                    record2, record_ends = nil
+                    break
+                  end
+                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                    record2, record_ends = nil
+                    break
+                  end
+                  local missingBytes = partsAt + partsBytes - (#value + 1)
+                  if missingBytes % 8 ~= 0 then
+                    record2, record_ends = nil
+                    break
+                  end
+                  if missingBytes ~= 0 then partsAt = #value + 1 end
+                  record2, record_ends = true, ends
+                until true
+                if record2 then F[82](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
               end
             end
+            if record and F[94](parts, record) then return end -- Answers.repeatRecorded
+            local position = parts[1].position
+            local key = changed[position] or F[3](position, false) -- KeyReader.read
+            changed[position] = key
+            local isGiven
+            repeat
+              local receipt = options.receipt
+              local ledger = key.ledger and F[16](key) -- Ledger.open
+              if ledger and receipt.takenAt <= ledger.resetAt then
+                isGiven = false
+                break
+              end
+              for index = 1, #key.limits do
+                local limit, state = key.limits[index], key.states[index]
+                local given = receipt.lacking and units - receipt.lacking[index] or units
+                local mark = receipt.marks and receipt.marks[index]
+                limit.algorithm.advance(limit, state)
+                if given > 0 and ledger and limit.isTokenBucket then
+                  do
+                    local takenAt = receipt.takenAt
+                    local limit2, state2 = key.limits[index], key.states[index]
+                    local refunds = key.ledger.refunds and key.ledger.refunds[index]
+                    local fullAt = state2[1] > now and state2[1] or now
+                    local newestMark = refunds and F[131](refunds, fullAt) or fullAt -- Refunds.positionOf
+                    local returnsAt
+                    repeat
+                      if mark and refunds then
+                        local instant = mark - refunds.baseSum
+                        for index2, refundPosition in ipairs(refunds.positions) do
+                          if refundPosition > mark then break end
+                          instant = instant - refunds.sizes[index2]
+                        end
+                        returnsAt = instant
+                        break
+                      end
+                      returnsAt = mark or takenAt
+                    until true
+                    local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                    if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                      local hasMark = mark and mark ~= 2 ^ 1024
+                      key.ledger.refunds = key.ledger.refunds or F[135](key, '') -- Refunds.decode
+                      do
+                        local refunds2 = key.ledger.refunds[index]
+                        local position2 = hasMark and mark or newestMark - givenUs
+                        local positions, sizes = refunds2.positions, refunds2.sizes
+                        local index2 = 1
+                        while positions[index2] and positions[index2] <= position2 do
+                          index2 = index2 + 1
+                        end
+                        table.insert(positions, index2, position2)
+                        table.insert(sizes, index2, givenUs)
+                        while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                          refunds2.baseSum = refunds2.baseSum + sizes[1]
+                          table.remove(positions, 1)
+                          table.remove(sizes, 1)
+                        end
+                        if #positions > 64 then
+                          do
+                            local nearest = 2
+                            for index3 = 3, #positions do
+                              if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                            end
+                            sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                            table.remove(positions, nearest)
+                            table.remove(sizes, nearest)
+                          end
+                        end
+                      end
+                    end
+                  end
+                elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
+              end
+              isGiven = true
+            until true
+            if isGiven and options.hold then
+              do
+                local reservation = options.hold
+                local addedUnits = -units
+                local ledger = key.ledger or F[16](key) -- Ledger.open
+                local entries, isHeld
+                repeat
+                  local entries2 = ledger.entries
+                  local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                  for offset = 1, #entries2, 40 do
+                    local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                    local isHold = name == '        '
+                    if isHold and ends == ownEnd and periodStart == reservation.periodStart then
+                      ownUnits = ownUnits + units2
+                    elseif not isHold or ends > now then
+                      kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                      otherHolds = otherHolds + (isHold and 1 or 0)
+                    end
+                  end
+                  if ownUnits <= 0 or otherHolds >= 128 then
+                    entries, isHeld = kept, false
+                    break
+                  end
+                  entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
+                until true
+                ledger.entries = entries
+                if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
+              end
+            end
+            do
+              local item = isGiven and 1 or 0
+              length = length + 1
+              items[length] = item
+            end
+            local answerAt = length + 1
+            F[20](parts) -- Answers.pushStates
+            if record then
+              local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
+              F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+            end
           end
-        elseif n <= 113 then
-          F[113] = function(key, limit, state) -- levelOf
+        else
+          F[115] = function(key, limit, state) -- levelOf
             local since = limit.algorithm.hasPeriods and state[1] or 0
             return math.max(limit.algorithm.consumed(limit, state) - F[63](key, since), 0) -- Holds.heldUnits
           end
-        else
-          F[114] = function(parts) -- Levels.ofParts
+        end
+      elseif n <= 117 then
+        if n <= 116 then
+          F[116] = function(parts) -- Levels.ofParts
             local levels = nil
             for _2, part in ipairs(parts) do
               if byKey[part.position].hasThresholds then
@@ -3668,16 +3701,14 @@ if nextKey or list and list[commandAt] then
                 F[5](key, 0) -- KeyState.peek
                 levels = levels or {}
                 for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[113](key, limit, key.states[index]) -- levelOf
+                  levels[#levels + 1] = F[115](key, limit, key.states[index]) -- levelOf
                 end
               end
             end
             return levels
           end
-        end
-      elseif n <= 116 then
-        if n <= 115 then
-          F[115] = function(before, after) -- Levels.push
+        else
+          F[117] = function(before, after) -- Levels.push
             length = length + 1
             items[length] = '!'
             for _2, level in ipairs(before) do
@@ -3689,24 +3720,24 @@ if nextKey or list and list[commandAt] then
               items[length] = level
             end
           end
-        else
-          F[116] = function(choice) -- Metadata.forChoice
-            return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
-          end
         end
-      elseif n <= 117 then
-        F[117] = function(key) -- unshare
+      elseif n <= 118 then
+        F[118] = function(choice) -- Metadata.forChoice
+          return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
+        end
+      elseif n <= 119 then
+        F[119] = function(key) -- unshare
           if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
           return key.metadata
         end
-      elseif n <= 118 then
-        F[118] = function(key) -- readBlockAndInactive
+      else
+        F[120] = function(key) -- readBlockAndInactive
           local value = key.value
           local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
           if not head then return nil end
           local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
           if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-          local metadata = F[117](key) -- unshare
+          local metadata = F[119](key) -- unshare
           if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
           if inactiveUntil > now then
             metadata.inactiveUntil = inactiveUntil
@@ -3714,25 +3745,25 @@ if nextKey or list and list[commandAt] then
           end
           return 33 + textBytes + 1
         end
-      else
-        F[119] = function(key) -- Metadata.loadInactive
-          local metadata = F[117](key) -- unshare
-          if not metadata.inactive then
-            local text = metadata.inactiveText
-            local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
-            local units, from, ends = unpack(merged)
-            metadata.merged = { units = units, from = from, ends = ends }
-            metadata.inactive = F[104](text, 25, key.name) or {} -- Counts.decode
-          end
-          return metadata.inactive, metadata.merged
-        end
       end
-    elseif n <= 136 then
-      if n <= 127 then
-        if n <= 123 then
-          if n <= 121 then
-            if n <= 120 then
-              F[120] = function(key) -- Metadata.encodeHeader
+    elseif n <= 138 then
+      if n <= 129 then
+        if n <= 124 then
+          if n <= 122 then
+            if n <= 121 then
+              F[121] = function(key) -- Metadata.loadInactive
+                local metadata = F[119](key) -- unshare
+                if not metadata.inactive then
+                  local text = metadata.inactiveText
+                  local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
+                  local units, from, ends = unpack(merged)
+                  metadata.merged = { units = units, from = from, ends = ends }
+                  metadata.inactive = F[106](text, 25, key.name) or {} -- Counts.decode
+                end
+                return metadata.inactive, metadata.merged
+              end
+            else
+              F[122] = function(key) -- Metadata.encodeHeader
                 local metadata, policy = key.metadata, key.policy
                 local header = policy.header
                 if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -3745,27 +3776,29 @@ if nextKey or list and list[commandAt] then
                     break
                   end
                   local merged = metadata.merged
-                  text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[105](metadata.inactive) -- Counts.encode
+                  text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[107](metadata.inactive) -- Counts.encode
                 until true
                 local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
                 return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
               end
-            else
-              F[121] = function(key, blockUs) -- Metadata.block
-                local metadata = F[117](key) -- unshare
-                if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
-              end
             end
-          elseif n <= 122 then
-            F[122] = function(key) -- Metadata.storeChoice
+          elseif n <= 123 then
+            F[123] = function(key, blockUs) -- Metadata.block
+              local metadata = F[119](key) -- unshare
+              if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+            end
+          else
+            F[124] = function(key) -- Metadata.storeChoice
               if key.metadata.isShared then
                 key.metadata = key.policy.metadata
               else
                 key.metadata.choice = key.policy.choice
               end
             end
-          else
-            F[123] = function(fields) -- OldestWaiters.decodeWaiter
+          end
+        elseif n <= 126 then
+          if n <= 125 then
+            F[125] = function(fields) -- OldestWaiters.decodeWaiter
               local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
               local queues = {}
               for index = 4, #fields, 2 do
@@ -3773,10 +3806,8 @@ if nextKey or list and list[commandAt] then
               end
               return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
             end
-          end
-        elseif n <= 125 then
-          if n <= 124 then
-            F[124] = function(queue) -- readOldest
+          else
+            F[126] = function(queue) -- readOldest
               local value = queue.entryPosition and values[queue.entryPosition]
               if not value or #value < 24 then return nil end
               local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -3784,27 +3815,27 @@ if nextKey or list and list[commandAt] then
               if not isCurrent then return nil end
               return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
             end
-          else
-            F[125] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-              local oldest = F[124](waiter.queues[keyIndex]) -- readOldest
-              return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
-            end
           end
-        elseif n <= 126 then
-          F[126] = function(oldLimit, mark, limit) -- carryMark
-            if not F[146](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+        elseif n <= 127 then
+          F[127] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+            local oldest = F[126](waiter.queues[keyIndex]) -- readOldest
+            return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
+          end
+        elseif n <= 128 then
+          F[128] = function(oldLimit, mark, limit) -- carryMark
+            if not F[148](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
             local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
             return hasMoved and -mark or mark
           end
         else
-          F[127] = function(baseSum) -- createRefunds
+          F[129] = function(baseSum) -- createRefunds
             return { baseSum = baseSum, positions = {}, sizes = {} }
           end
         end
-      elseif n <= 131 then
-        if n <= 129 then
-          if n <= 128 then
-            F[128] = function(refunds) -- totalOf
+      elseif n <= 133 then
+        if n <= 131 then
+          if n <= 130 then
+            F[130] = function(refunds) -- totalOf
               local total = refunds.baseSum
               for index = 1, #refunds.sizes do
                 total = total + refunds.sizes[index]
@@ -3812,32 +3843,32 @@ if nextKey or list and list[commandAt] then
               return total
             end
           else
-            F[129] = function(refunds, instant) -- Refunds.positionOf
-              return instant + F[128](refunds) -- totalOf
+            F[131] = function(refunds, instant) -- Refunds.positionOf
+              return instant + F[130](refunds) -- totalOf
             end
           end
-        elseif n <= 130 then
-          F[130] = function(refunds, fullAt) -- Refunds.issueMark
-            local position = F[129](refunds, fullAt) -- Refunds.positionOf
+        elseif n <= 132 then
+          F[132] = function(refunds, fullAt) -- Refunds.issueMark
+            local position = F[131](refunds, fullAt) -- Refunds.positionOf
             local lastPosition = refunds.positions[#refunds.positions]
-            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[128](refunds), {}, {} end -- totalOf
+            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[130](refunds), {}, {} end -- totalOf
             return position
           end
         else
-          F[131] = function(policy) -- rulesIdOf
+          F[133] = function(policy) -- rulesIdOf
             policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.rulesId
           end
         end
-      elseif n <= 133 then
-        if n <= 132 then
-          F[132] = function(numbers) -- splitByLimit
+      elseif n <= 135 then
+        if n <= 134 then
+          F[134] = function(numbers) -- splitByLimit
             local byLimit, at = {}, 1
             while true do
               local baseSum, count = numbers[at], numbers[at + 1]
               if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
               at = at + 2
-              local refunds = F[127](baseSum) -- createRefunds
+              local refunds = F[129](baseSum) -- createRefunds
               for index = 1, count do
                 refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
@@ -3846,24 +3877,24 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[133] = function(key, text) -- Refunds.decode
+          F[135] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[132](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[131](key.policy) then return stored end -- rulesIdOf
+            local stored = F[134](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[133](key.policy) then return stored end -- rulesIdOf
             local limitCount = #key.limits
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[128](refunds)) -- totalOf
+              largest = math.max(largest, F[130](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, limitCount do
-              byLimit[index] = F[127](largest) -- createRefunds
+              byLimit[index] = F[129](largest) -- createRefunds
             end
             return byLimit
           end
         end
-      elseif n <= 134 then
-        F[134] = function(byLimit, policy) -- Refunds.encode
+      elseif n <= 136 then
+        F[136] = function(byLimit, policy) -- Refunds.encode
           local text, hasAny = '', false
           for _2, refunds in ipairs(byLimit) do
             local numbers = { refunds.baseSum, #refunds.positions }
@@ -3873,10 +3904,10 @@ if nextKey or list and list[commandAt] then
             text = text .. pack(F[68](#numbers), unpack(numbers)) -- Numbers.formatOf
             hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
           end
-          return hasAny and F[131](policy) .. text or '' -- rulesIdOf
+          return hasAny and F[133](policy) .. text or '' -- rulesIdOf
         end
-      elseif n <= 135 then
-        F[135] = function(limit, state, clearsPrevious) -- clearLimit
+      elseif n <= 137 then
+        F[137] = function(limit, state, clearsPrevious) -- clearLimit
           if limit.keepsPrevious and not clearsPrevious then
             if now < state[6] then F[22](state) end -- freeEarlier
             if now < state[3] then state[2] = state[5] end
@@ -3889,14 +3920,14 @@ if nextKey or list and list[commandAt] then
           return nil
         end
       else
-        F[136] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+        F[138] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
           if onlyLimit then
             do
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               local limit = key.limits[onlyLimit]
-              F[135](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              F[137](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
               if limit.entries then F[60](limit.entries) end -- Entries.delete
             end
           else
@@ -3914,10 +3945,10 @@ if nextKey or list and list[commandAt] then
               key2.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[119](key2) -- Metadata.loadInactive
-                  local oldInactive = F[119](key) -- Metadata.loadInactive
+                  local inactive = F[121](key2) -- Metadata.loadInactive
+                  local oldInactive = F[121](key) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
-                    local totalUntil = count.limit.keepsPrevious and F[135](count.limit, count.state) -- clearLimit
+                    local totalUntil = count.limit.keepsPrevious and F[137](count.limit, count.state) -- clearLimit
                     if totalUntil then
                       inactive[#inactive + 1] = count
                       key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -3925,7 +3956,7 @@ if nextKey or list and list[commandAt] then
                   end
                   local hasTotal = #inactive > 0
                   for index, limit in ipairs(key.limits) do
-                    local totalUntil = F[135](limit, key.states[index]) -- clearLimit
+                    local totalUntil = F[137](limit, key.states[index]) -- clearLimit
                     hasTotal = hasTotal or totalUntil ~= nil
                   end
                   if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -3939,11 +3970,11 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       end
-    elseif n <= 145 then
-      if n <= 140 then
-        if n <= 138 then
-          if n <= 137 then
-            F[137] = function(durationUs) -- formatDuration
+    elseif n <= 147 then
+      if n <= 142 then
+        if n <= 140 then
+          if n <= 139 then
+            F[139] = function(durationUs) -- formatDuration
               local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
               for _2, unit in ipairs(units) do
                 local name, unitUs = unpack(unit)
@@ -3952,25 +3983,25 @@ if nextKey or list and list[commandAt] then
               return nil
             end
           else
-            F[138] = function(limit) -- impliedId
+            F[140] = function(limit) -- impliedId
               if limit.kind == 'calendar-window' then
                 return F[25](limit.rule) -- CalendarWindow.impliedId
               elseif limit.kind == 'bucket' then
                 return '/1s'
               elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[137](limit.windowUs) or limit.rule) -- formatDuration
+              return '/' .. (limit.windowUs and F[139](limit.windowUs) or limit.rule) -- formatDuration
             end
           end
-        elseif n <= 139 then
-          F[139] = function(limit, text) -- setIdentity
+        elseif n <= 141 then
+          F[141] = function(limit, text) -- setIdentity
             limit.text = text
             limit.needsSameId = string.sub(text, 1, 1) == '~'
             limit.countId = limit.needsSameId and string.sub(text, 2) or text
             limit.rule = string.match(limit.countId, '[^=]*$')
-            limit.id = string.match(limit.countId, '^(.*)=') or F[138](limit) -- impliedId
+            limit.id = string.match(limit.countId, '^(.*)=') or F[140](limit) -- impliedId
           end
         else
-          F[140] = function(rule, pattern) -- numbersIn
+          F[142] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -3979,35 +4010,35 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         end
-      elseif n <= 142 then
-        if n <= 141 then
-          F[141] = function(rule) -- createKnownLimit
+      elseif n <= 144 then
+        if n <= 143 then
+          F[143] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[140]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[142]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
         else
-          F[142] = function(rule) -- createUnknownLimit
+          F[144] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
         end
-      elseif n <= 143 then
-        F[143] = function(policy) -- Rules.nameLimits
+      elseif n <= 145 then
+        F[145] = function(policy) -- Rules.nameLimits
           if policy.limits[1].rule then return end
           local nextText = string.gmatch(policy.rules, '[^;]+')
           for _2, limit in ipairs(policy.limits) do
-            F[139](limit, nextText()) -- setIdentity
+            F[141](limit, nextText()) -- setIdentity
           end
         end
-      elseif n <= 144 then
-        F[144] = function(limit) -- familyOf
+      elseif n <= 146 then
+        F[146] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -4016,23 +4047,23 @@ if nextKey or list and list[commandAt] then
           return limit.rule
         end
       else
-        F[145] = function(first, second) -- SameLimit.hasSameFamily
-          return F[144](first) == F[144](second) -- familyOf, familyOf
+        F[147] = function(first, second) -- SameLimit.hasSameFamily
+          return F[146](first) == F[146](second) -- familyOf, familyOf
         end
       end
-    elseif n <= 149 then
-      if n <= 147 then
-        if n <= 146 then
-          F[146] = function(first, second) -- SameLimit.hasSamePace
-            return F[145](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+    elseif n <= 151 then
+      if n <= 149 then
+        if n <= 148 then
+          F[148] = function(first, second) -- SameLimit.hasSamePace
+            return F[147](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
           end
         else
-          F[147] = function(limit) -- hasName
+          F[149] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         end
-      elseif n <= 148 then
-        F[148] = function(oldCounts, limits) -- countUses
+      elseif n <= 150 then
+        F[150] = function(oldCounts, limits) -- countUses
           local byId, byUnit = {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             byId[limit.id] = (byId[limit.id] or 0) + 1
@@ -4047,36 +4078,36 @@ if nextKey or list and list[commandAt] then
           return { byId = byId, byUnit = byUnit }
         end
       else
-        F[149] = function(old, new, uses) -- isSameLimit
+        F[151] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[147](old) and F[147](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[147](old) or F[147](new)) and F[146](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[149](old) and F[149](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[149](old) or F[149](new)) and F[148](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       end
-    elseif n <= 151 then
-      if n <= 150 then
-        F[150] = function(oldCounts, limit, uses) -- findSameCount
+    elseif n <= 153 then
+      if n <= 152 then
+        F[152] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[149](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[151](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       else
-        F[151] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[148](oldCounts, limits) -- countUses
+        F[153] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[150](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[150](oldCounts, limit, uses) -- findSameCount
-            if count and F[145](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[152](oldCounts, limit, uses) -- findSameCount
+            if count and F[147](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       end
-    elseif n <= 152 then
-      F[152] = function(parts) -- TakeOrCharge.run
+    elseif n <= 154 then
+      F[154] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -4087,7 +4118,7 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[122](key) end -- Metadata.storeChoice
+              if key.policy.hasCounts then F[124](key) end -- Metadata.storeChoice
               F[67](key, part.cost) -- KeyState.charge
             end
           end
@@ -4099,11 +4130,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[88](parts) -- Answers.pushPeeks
+          F[90](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 153 then
-      F[153] = function(key, addition) -- Tallies.add
+    elseif n <= 155 then
+      F[155] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4121,11 +4152,11 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[154] = function(parts) -- Usage.run
+      F[156] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[89](key, 0, lastChoice) -- Answers.pushPrefix
+        F[91](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
@@ -4176,5 +4207,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 2abb2d20f8bc4cdaaf2dd621bd443635d2846a6c and "user_script:12", see line 12.
+-- If an error of Redis names the script 5f4148cf81320e7635fa6280a24b3ad1dc33f086 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -64,8 +64,15 @@ export interface FreezeWatch {
 export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnection {
   /** Whether it has several servers. Each gets its own circuit breaker. */
   readonly isCluster: boolean;
+  /** The application's object that leads to the database, if the store's options do not say which database it is. */
+  readonly adapter?: object;
   /** Receives the state of each key that the store answers for, before the answer is delivered. */
   readonly counts: CountFeed;
+  /**
+   * From now on, it may reject a check or a take with ARRIVED_LATE, instead of running it after its timeout.
+   * @param isWanted selects the policies. The calls of others may be dropped too, if they are sent together.
+   */
+  dropLateCalls?(isWanted: (policy: Policy) => boolean): void;
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**

@@ -20,7 +20,7 @@ import { wasCharged } from "./build-reservation.ts";
 import { setUsedInParts, validateUsed } from "./true-costs.ts";
 
 /** The caller passes a whole reservation, or only its id with its requests. */
-type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts">>;
+type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts" | "source">>;
 
 export function settle(context: CallContext, held: Held, used: Used): Awaitable<Settlement> {
   const list = rebuildParts(context, held);
@@ -34,7 +34,7 @@ export function settle(context: CallContext, held: Held, used: Used): Awaitable<
 
   // If the store is unavailable, the resender calls this again later.
   const send = () =>
-    andThen(sendCommand("settle", list, held), (groups) => {
+    andThen(sendSettlement(list, held), (groups) => {
       const settled = groups.some(({ outcome }) => outcome.done) || isUnlimited(list);
       const decision = buildListDecision(list);
       reportCrossed(context.telemetry, decision);
@@ -99,6 +99,32 @@ function findHoldingParts({ requests }: PartList, held: MaybeReservation): Set<C
     return !decision || wasCharged(decision);
   });
   return new Set(holding.flatMap(({ parts }) => parts).filter(({ cost }) => cost > 0));
+}
+
+/**
+ * A reservation may still be on its way: that of a remote caller, or one in the backlog of another node. So a group
+ * that has found nothing is settled again, and then leaves a tombstone (stores/tombstones.ts). If the first command
+ * asked for that, each settlement would leave one in the memory of the fallback, which is searched before the store.
+ */
+function sendSettlement(list: PartList, held: MaybeReservation): Awaitable<AnsweredGroup[]> {
+  const answer = sendCommand("settle", list, held);
+  const mayOvertake = list.context.hasRemoteCallers || held.source === "fallback";
+  if (!mayOvertake || holdsNothing(held)) return answer;
+
+  const next = (groups: AnsweredGroup[]) => settleMissedGroups(groups, held.id);
+  return "then" in answer ? Promise.resolve(answer).then(next) : next(answer);
+}
+
+/** Returns the answers of both rounds. The take may have arrived between them. */
+function settleMissedGroups(
+  groups: AnsweredGroup[],
+  id: string,
+): AnsweredGroup[] | Promise<AnsweredGroup[]> {
+  const missed = groups.filter(({ outcome }) => !outcome.done).flatMap(({ parts }) => parts);
+  if (missed.length === 0) return groups;
+
+  const answer = runInGroups(missed, (parts) => ({ kind: "settle", parts, id, mayOvertake: true }));
+  return andThen(answer, (repeated) => [...groups, ...repeated]);
 }
 
 function sendCommand(

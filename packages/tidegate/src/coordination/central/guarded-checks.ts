@@ -41,7 +41,8 @@ export class GuardedChecks {
       return error === OVERLOADED ? this.#decideInOverload(check) : this.#decideInOutage(check);
     },
     late: (check, decision, sentAt) => this.#recordLateAnswer(check, decision, sentAt),
-    neverRan: ({ doubt }) => this.#context.fallback.resolve(doubt, "not run"),
+    isUncounted: ({ operation }, { source }) => operation === "check" && source === "fail-open",
+    neverRan: ({ doubt }) => this.#context.fallback.resolve(doubt, { isCounted: false }),
   };
 
   constructor(context: GuardContext) {
@@ -55,12 +56,17 @@ export class GuardedChecks {
     const decision = this.#decideFromMemory(check);
     if (decision !== undefined) return decision;
 
-    const { fallback } = this.#context;
-    const flushed = fallback.hasBacklog ? fallback.sendAhead([part]) : undefined;
+    const flushed = this.#context.fallback.hasBacklog ? this.#sendBacklog(check) : undefined;
     if (flushed === undefined) return this.#send(check);
     return flushed.then((isFlushed) =>
       isFlushed ? this.#send(check) : this.#decideInOutage(check),
     );
+  }
+
+  /** A store that rejects writes still answers a peek, so a peek waits until the store has all units of its key. */
+  #sendBacklog({ operation, part }: RoutedCheck): Promise<boolean> | undefined {
+    const { fallback } = this.#context;
+    return operation === "peek" ? fallback.flush([part]) : fallback.sendAhead([part]);
   }
 
   #send(check: RoutedCheck): Promise<Decision> {
@@ -125,7 +131,7 @@ export class GuardedChecks {
     sentAt: number,
   ): void {
     const { answers, denials, fallback } = this.#context;
-    fallback.resolve(doubt, decision.allowed ? "counted" : "denied");
+    fallback.resolve(doubt, { isCounted: decision.allowed });
     answers.observe(part.policy, part.key, decision, sentAt);
     denials.dropIfRefuted(part, decision, sentAt);
 

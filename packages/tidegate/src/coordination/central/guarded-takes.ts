@@ -12,6 +12,7 @@ import type { Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import type { Circuit } from "./breaker/circuit.ts";
 import type { DenialAge } from "./denial-cache.ts";
 import type { Doubt } from "./fallback/fallback.ts";
+import { countsInMemory } from "./fallback/fallback-counts.ts";
 import { type TakeContext, TrackedTake } from "./fallback/late-takes.ts";
 import { SettlementRetries } from "./fallback/settlement-retries.ts";
 import { shedOutcome, uncountedOutcome } from "./fallback/uncounted-outcomes.ts";
@@ -37,11 +38,13 @@ export class GuardedTakes {
       tracked.receiveLateAnswer(outcome);
 
       const isCounted = outcome.decision.allowed || tracked.take.chargeDenied;
-      this.#context.fallback.resolve(tracked.doubt, isCounted ? "counted" : "denied");
+      this.#context.fallback.resolve(tracked.doubt, { isCounted });
     },
+    isUncounted: ({ take }, { decision }) =>
+      decision.allowed && !take.parts.some(({ policy }) => countsInMemory(policy)),
     neverRan: (tracked) => {
       tracked.receiveLateRefusal();
-      this.#context.fallback.resolve(tracked.doubt, "not run");
+      this.#context.fallback.resolve(tracked.doubt, { isCounted: false });
     },
   };
 
@@ -145,7 +148,9 @@ export class GuardedTakes {
     this.#dropRefutedDenials(take, outcome, sentAt);
 
     // A recorded denial may be old, and that of a waiter may only mean that another waiter goes first.
-    const mayBeCached = !decision.allowed && !mayBeRecorded(take) && !take.waiter;
+    // The denial of a cancelled take counts as a replay, and says nothing about its key either.
+    const isRecorded = mayBeRecorded(take) || outcome.isReplay;
+    const mayBeCached = !decision.allowed && !isRecorded && !take.waiter;
     if (!mayBeCached) return;
 
     for (const [index, { policy, key, cost }] of take.parts.entries()) {

@@ -23,7 +23,7 @@ import {
 import type { OwedUnits } from "./owed-units.ts";
 
 /** The size of an empty queue in memory, as measured: without the text of its name. */
-const QUEUE_BYTES = 260;
+const QUEUE_BYTES = 340;
 /** A new entry looks at this many queues of a rank, to find room in a full backlog. */
 const EVICTION_SAMPLE = 8;
 
@@ -89,8 +89,8 @@ export class Backlog {
     return entries.flatMap(({ parts }) => parts.filter(isOfKey));
   }
 
-  /** Finds the charge for the request with an id, among the queues of some keys. */
-  findCharge(parts: readonly Part[], id: string): Charge | undefined {
+  /** Finds the newest charge for a request with this id, or without any, among the queues of some keys. */
+  findCharge(parts: readonly Part[], id: string | undefined): Charge | undefined {
     const hasId = (entry: Entry): entry is Charge =>
       entry.kind === "charge" && entry.take?.record.id === id;
     return parts.map((part) => this.queueOf(part)?.entries.findLast(hasId)).find(Boolean);
