@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { calendarWindow, tokenBucket } from "tidegate";
+import { TOKEN_ENVIRONMENT } from "tidegate-test-support/admin-token";
 import { test } from "vitest";
 import { run as runCommand } from "../../../src/cli/main.ts";
 import { burst, setUp, slidingPer } from "./deployments.ts";
@@ -122,7 +123,12 @@ test("in a terminal, a fresh limit is saved only after a yes", async (t) => {
   const { url, changes } = await setUp(t);
   const line = `policy set api --limit calendar-window,name=month,per=day --reason r --url ${url}`;
   const output = { write() {} };
-  const context = { environment: {}, directory: ".", stdout: output, stderr: output };
+  const context = {
+    environment: TOKEN_ENVIRONMENT,
+    directory: ".",
+    stdout: output,
+    stderr: output,
+  };
 
   for (const isYes of [false, true]) {
     const code = await runCommand(line.split(" "), { ...context, confirm: async () => isYes });
