@@ -1,30 +1,27 @@
 // Identifies callers, and rejects calls without the permission. It never logs a token or puts one into an error.
 //
-// A caller is known by its token, or else by its client certificate, or else it is anonymous. A service whose access is
-// not configured is "open": it reads no tokens, and takes admin calls only from its own machine.
+// A caller is known by its token, or else by its client certificate, or else it is anonymous. An admin always has
+// credentials: a proxy on this machine makes a stranger's request look like a local one.
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Limiter } from "tidegate";
 import { show } from "tidegate/internal/options";
-import type { Logger } from "tidegate-control/base";
 import { ProblemError } from "../base/problem.ts";
 import { RANK } from "../net/connection.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
-import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
 import type { Infrastructure } from "../telemetry/infrastructure.ts";
-import type { AccessSettings } from "./access-settings.ts";
-import { type Caller, createCaller, LOCAL, PERMISSIONS, type Permission } from "./caller.ts";
+import type { AccessSettings, Exposure } from "./access-settings.ts";
+import type { Caller, Permission } from "./caller.ts";
 import { CallerIndex } from "./caller-index.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { Rejections } from "./rejections.ts";
-import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
-import type { TlsSettings } from "./tls-settings.ts";
-import { isSameSecret } from "./token.ts";
+import { isCrossOrigin } from "./request-origin.ts";
+import { requiresCertificate } from "./tls-settings.ts";
+import { createToken, isSameSecret } from "./token.ts";
 
 type Headers = { readonly authorization?: string | undefined };
-type StartSettings = AccessSettings & TlsSettings & Pick<ListenSettings, "host">;
 
 /** The latest successful identification on a connection. */
 interface Identified {
@@ -35,35 +32,38 @@ interface Identified {
 const NO_POLICY = "";
 const ANY_KEY = "";
 
-const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
-
 /** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
 export class Access {
   readonly #rejections = new Rejections();
   readonly #limiter: Pick<Limiter, "describe">;
-  readonly #logger: Logger;
   /** When connections run short, the budget prefers those whose callers we have accepted. */
   readonly #budget: Pick<ConnectionBudget, "trust">;
-  readonly #host: string;
+  readonly #exposure: Exposure;
   readonly #needsCertificate: boolean;
+  readonly #openLocalToken: () => string;
   #callers: CallerIndex;
   /** This cache saves hashing the token of each call. */
   #lastIdentified = new WeakMap<Socket, Identified>();
 
+  /** @param openLocalToken returns the admin token for settings that name no admin. It is called once at most. */
   constructor(
-    settings: StartSettings,
+    settings: AccessSettings & Exposure,
     limiter: Pick<Limiter, "describe">,
-    { logger, budget, metrics }: Infrastructure,
+    { budget, metrics }: Infrastructure,
+    openLocalToken: () => string = createToken,
   ) {
     this.#limiter = limiter;
     this.#budget = budget;
-    this.#logger = logger;
-    this.#host = settings.host;
-    const { clientCa, clientCertificate } = settings.tls;
-    this.#needsCertificate = clientCa !== undefined && clientCertificate !== "optional";
-    this.#callers = new CallerIndex(settings.access);
+    this.#exposure = settings;
+    this.#needsCertificate = requiresCertificate(settings);
 
-    this.#warnIfOpen();
+    let localToken: string | undefined;
+    this.#openLocalToken = () => {
+      localToken ??= openLocalToken();
+      return localToken;
+    };
+    this.#callers = new CallerIndex(settings, settings, this.#openLocalToken);
+
     metrics.add(() => [
       {
         name: "rate_limiter_access_rejected_total",
@@ -73,18 +73,21 @@ export class Access {
     ]);
   }
 
+  /** Undefined if the settings name an admin or a reader. */
+  get localToken(): string | undefined {
+    return this.#callers.localToken;
+  }
+
   /** Replaces all callers. It applies to the next call, also on open connections. */
-  update({ access }: AccessSettings): void {
-    const wasOpen = this.#callers.isOpen;
-    this.#callers = new CallerIndex(access);
+  update(settings: AccessSettings): void {
+    this.#callers = new CallerIndex(settings, this.#exposure, this.#openLocalToken);
     this.#lastIdentified = new WeakMap();
-    if (!wasOpen) this.#warnIfOpen();
   }
 
   /** Returns the caller of a request with these headers. */
   identify(socket: Socket, headers: Headers): Caller {
     const { isOpen, anonymous } = this.#callers;
-    if (isOpen && !this.#needsCertificate) {
+    if (isOpen && !this.#needsCertificate && headers.authorization === undefined) {
       this.#budget.trust(socket, RANK.anonymous);
       return anonymous;
     }
@@ -93,7 +96,7 @@ export class Access {
     const last = this.#lastIdentified.get(socket);
     if (last !== undefined && isSameSecret(last.authorization, authorization)) return last.caller;
 
-    const token = isOpen ? undefined : readBearerToken(authorization);
+    const token = readBearerToken(authorization);
     const caller = this.#authenticate(token, certificateNames(socket));
     this.#lastIdentified.set(socket, { authorization, caller });
     this.#budget.trust(socket, caller === anonymous ? RANK.anonymous : RANK.named);
@@ -126,32 +129,23 @@ export class Access {
 
   /** Returns the caller of an admin request, if it has the permission `read` or `admin` for at least one policy. */
   admin(request: IncomingMessage): Caller {
-    const { isOpen, readers } = this.#callers;
     const caller = this.identify(request.socket, request.headers);
+    const hasToken = readBearerToken(request.headers.authorization ?? "") !== undefined;
 
-    // A page of another origin does not have the token, but the browser lends it its address and its certificate.
-    const usedToken = !isOpen && readBearerToken(request.headers.authorization ?? "") !== undefined;
-    if (!usedToken && isCrossOrigin(request)) {
+    if (!this.#callers.readers.has(caller)) {
+      const hasUnknownToken = hasToken && caller === this.#callers.anonymous;
+      if (hasUnknownToken) throw this.#rejections.unknownToken();
+      throw this.#rejections.notAdmin(this.#callers, caller, request);
+    }
+
+    // A page of another origin does not have the token, but the browser lends it its certificate.
+    if (!hasToken && isCrossOrigin(request)) {
       throw this.#rejections.reject(
         "forbidden",
         "Cross-origin requests to the admin API are not allowed.",
       );
     }
-
-    if (readers.has(caller)) return caller;
-    if (isOpen) return this.#requireLocalAdmin(request);
-    throw this.#rejections.notAdmin(this.#callers, caller, request);
-  }
-
-  #requireLocalAdmin(request: IncomingMessage): Caller {
-    const reason = whyNotLocal(request);
-    if (reason === undefined) return LOCAL_ADMIN;
-
-    throw this.#rejections.reject(
-      "forbidden",
-      `Until access is configured, admin calls must come from the service's own machine, but this one ${reason}. ` +
-        "Start the service with a token in TIDEGATE_ADMIN_TOKEN, and send that token.",
-    );
+    return caller;
   }
 
   /**
@@ -168,10 +162,7 @@ export class Access {
     if (token !== undefined) {
       const caller = this.#callers.findByToken(token);
       if (caller !== undefined) return caller;
-      throw this.#rejections.reject(
-        "unauthenticated",
-        "The token is unknown; it may have been revoked.",
-      );
+      if (!this.#callers.isOpen) throw this.#rejections.unknownToken();
     }
 
     const caller = names === undefined ? undefined : this.#callers.findByCertificate(names);
@@ -192,15 +183,6 @@ export class Access {
     } catch {
       return undefined;
     }
-  }
-
-  #warnIfOpen(): void {
-    if (!this.#callers.isOpen || this.#needsCertificate || isLoopback(this.#host)) return;
-    const calls = this.#callers.anonymous.may("hold") ? "check and refund" : "check";
-    this.#logger.warn(
-      { host: this.#host },
-      `access is not configured: every caller may ${calls} every key; see docs/access.md`,
-    );
   }
 }
 

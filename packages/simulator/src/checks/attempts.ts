@@ -19,6 +19,8 @@ export interface Attempt {
   readonly node: number;
   /** Number of restarts of the node before the decision. */
   readonly generation: number;
+  /** Number of the store's answers that the node had received in time. It stands still during an outage. */
+  readonly timelyAnswers?: number;
   /** The state of a gossiping node at a denial. */
   readonly gossip?: Pick<GossipStatus, "peers"> | undefined;
   /** The offset of the node's clock; undefined once that clock was set. */

@@ -168,18 +168,25 @@ function shareAllowance(context: DenialContext, skewUs: number): DenialAllowance
   // it count as 10.
   const capCostAtShare: Margin = ({ cost }, share) => -Math.max(cost - share.limit, 0);
 
-  // The share starts with its part of the store's count, rounded up.
+  // The share starts with its part of the store's count, rounded up. That lacks the node's own units of this outage.
+  const counted = local.counted.filter(({ source }) => source === "fallback");
+  const ownByOutage = Map.groupBy(counted, ({ timelyAnswers }) => timelyAnswers);
+  const ownUnits = new Map(
+    [...ownByOutage].map(([outage, own]) => [outage, sumUp(own, ({ cost }) => cost)]),
+  );
   const exact = exactAllowance(context);
   const allUnits = sumUp(exact.counted, ({ cost }) => cost);
   const partOfStoreCount: Margin = (denied, share) => {
-    const inStore = allUnits.between(denied.atUs - MAX_WINDOWS * share.windowUs, denied.atUs);
+    const fromUs = denied.atUs - MAX_WINDOWS * share.windowUs;
+    const own = ownUnits.get(denied.timelyAnswers)?.between(fromUs, denied.atUs) ?? 0;
+    const inStore = allUnits.between(fromUs, denied.atUs) - own;
     const late = sum(exact.margins.map((marginOf) => marginOf(denied, share)));
     return Math.ceil((inStore + late) / countSharing(setup, denial.node).min);
   };
 
   return {
     ...local,
-    counted: local.counted.filter(({ source }) => source === "fallback"),
+    counted,
     limits: shares,
     ageUs: Math.max(...shares.map((share) => timeToRepayUs(share, largestCost))),
     margins: [...local.margins, capCostAtShare, partOfStoreCount],

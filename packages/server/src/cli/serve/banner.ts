@@ -1,6 +1,7 @@
 // The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
 
 import { formatPeerAddress } from "tidegate/internal/options";
+import { findAnonymousGrant } from "../../access/access-settings.ts";
 import { ANONYMOUS, createCaller } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
@@ -16,6 +17,8 @@ import { writeTable } from "../table.ts";
 export interface BannerFacts {
   readonly version: string;
   readonly addresses: Service["addresses"];
+  /** The token that the service has created. A configured token is never shown. */
+  readonly adminToken?: string | undefined;
   readonly configuration: Configuration;
   /** The configuration file; undefined if there is none. */
   readonly file: string | undefined;
@@ -37,7 +40,7 @@ const OWN_LIMITS_HINT = [
 `,
 ];
 
-/** Returns the banner. It contains no password. */
+/** Returns the banner. Its only secret is the link to the dashboard. */
 export function writeBanner(facts: BannerFacts): string {
   // `tidegate dashboard` has only the admin port.
   return facts.addresses.http === undefined
@@ -76,7 +79,7 @@ function writeServiceTable(facts: BannerFacts): string {
   return writeTable([
     ["HTTP", configuration.socket ? [httpUrl, `unix:${configuration.socket}`] : [httpUrl]],
     ["gRPC", [authority(addresses.grpc)]],
-    ["Admin", [`${adminUrl} (dashboard)`]],
+    ["Admin", [`${signInLink(adminUrl, facts.adminToken)} (dashboard)`]],
     ["Metrics", [`${adminUrl}/metrics`]],
     ["Store", [`${describeStore(configuration, facts.isUnwritable)}${down}`]],
     ...describeAccess(configuration),
@@ -109,7 +112,7 @@ function writeDashboardBanner(facts: BannerFacts): string {
   const { version, addresses, configuration, file, storeAnswers } = facts;
   const down = storeAnswers ? "" : ", not reachable yet (see the log)";
   const table = writeTable([
-    ["Open", [urlOf(addresses.admin, configuration)]],
+    ["Open", [signInLink(urlOf(addresses.admin, configuration), facts.adminToken)]],
     ["Redis", [describeStore(configuration) + down]],
     ["Prefix", [configuration.redis.prefix]],
     ...describeAccess(configuration, { onlyAdminPort: true }),
@@ -137,8 +140,10 @@ function describePortVariables({ hasPortOption, addresses }: BannerFacts): strin
 }
 
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
-function formatCredentialFlags({ access, tls }: Configuration, policy: string): string {
-  const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
+function formatCredentialFlags(configuration: Configuration, policy: string): string {
+  const { access, tls } = configuration;
+  const grant = findAnonymousGrant(configuration, configuration);
+  const anonymous = createCaller(ANONYMOUS, grant ? [grant] : []);
   const hasTokens = Object.values(access?.callers ?? {}).some((caller) => caller.tokenHash?.length);
   // An optional certificate is left out if a token can identify the caller.
   const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);
@@ -149,6 +154,11 @@ function formatCredentialFlags({ access, tls }: Configuration, policy: string): 
   if (needsCertificate) flags += ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"';
   if (needsToken) flags += ' -H "authorization: Bearer $TIDEGATE_TOKEN"';
   return flags;
+}
+
+/** The token is in the fragment, which a browser does not send, so it appears in no proxy's log. */
+export function signInLink(adminUrl: string, token: string | undefined): string {
+  return token === undefined ? adminUrl : `${adminUrl}/#token=${encodeURIComponent(token)}`;
 }
 
 function urlOf(address: Service["addresses"]["http"], { tls }: Configuration): string {

@@ -94,7 +94,7 @@ test("a reservation whose answer is lost stays in the store until it is settled:
   const held = { money: 1_170, requests: 9, streams: 2, tokens: 8_800 };
   assert.deepEqual(await remainingOf(limiter), held);
 
-  await limiter.settle(reservation, { requests: 0, tokens: 0, microdollars: 0 });
+  await limiter.settle(reservation, 0);
   assert.deepEqual(await remainingOf(limiter), UNUSED);
 });
 
