@@ -85,8 +85,10 @@ test("simulation: prints a line for each configuration, and no broken promise", 
     ["allow", "deny", "local", "share", "hybrid"],
   );
   const [allow, deny, local, share, hybrid] = figures;
+  // Three further nodes refill at 5/s for 3 s. That is at most 45 units beyond the ideal's 170.
+  const excess = local!.timesLimit - share!.timesLimit;
   assert.ok(
-    local!.timesLimit > 1.25 * share!.timesLimit,
+    excess > 0.2 && excess < 45 / 170,
     "the whole limit on each node allows more than a share",
   );
   assert.ok(

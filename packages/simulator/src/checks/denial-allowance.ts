@@ -11,7 +11,6 @@
 
 import { type CompiledLimit, isBucket, partOfLimit } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
-import { sum } from "../world/sums.ts";
 import { type Attempt, isSameProcess, type Margin, sumUp } from "./attempts.ts";
 import { maxDebt } from "./credit-allowance.ts";
 import {
@@ -175,13 +174,16 @@ function shareAllowance(context: DenialContext, skewUs: number): DenialAllowance
     [...ownByOutage].map(([outage, own]) => [outage, sumUp(own, ({ cost }) => cost)]),
   );
   const exact = exactAllowance(context);
+  const [lateCharges, movedMargin] = exact.margins;
   const allUnits = sumUp(exact.counted, ({ cost }) => cost);
   const partOfStoreCount: Margin = (denied, share) => {
     const fromUs = denied.atUs - MAX_WINDOWS * share.windowUs;
     const own = ownUnits.get(denied.timelyAnswers)?.between(fromUs, denied.atUs) ?? 0;
     const inStore = allUnits.between(fromUs, denied.atUs) - own;
-    const late = sum(exact.margins.map((marginOf) => marginOf(denied, share)));
-    return Math.ceil((inStore + late) / countSharing(setup, denial.node).min);
+    const moved = Math.max(movedMargin!(denied, share) - own, 0);
+    return Math.ceil(
+      (inStore + moved + lateCharges!(denied, share)) / countSharing(setup, denial.node).min,
+    );
   };
 
   return {
