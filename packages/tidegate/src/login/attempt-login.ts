@@ -79,7 +79,7 @@ async function verifyReserved(
   let isCharged = false;
   try {
     rejectOtherPolicies(requests, reservation);
-    // A policy without `onStoreFailure: "deny"` may allow without a count, as the service's policies do by default.
+    // `onStoreFailure: "allow"` allows without a count, and so does a client that lacks the policies.
     if (!decisionsIn(reservation).every(isCounted)) return { outcome: "unavailable" };
 
     const answer: unknown = await verify();

@@ -69,7 +69,8 @@ export class BacklogSender implements Sender {
       code: "TIDEGATE_UNITS_LOST",
       message:
         `The store has not received ${units} units${lostChanges} from an outage. The backlog was full, the limiter ` +
-        "closed, or the store failed again while they were sent. Raise maxBytes if the backlog was full.",
+        "closed, or the store failed again while they were sent. If the backlog was full, raise maxBytes " +
+        "(maxMemory in the service).",
     });
   }
 
