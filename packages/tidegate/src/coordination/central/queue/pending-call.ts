@@ -34,7 +34,7 @@ export interface CallKind<Request, Answer> {
   late?(request: Request, answer: Answer, sentAt: number): void;
   /** Called if an error arrives after the fallback's answer, and shows that the store has not run the call. */
   neverRan?(request: Request): void;
-  /** Whether the fallback has allowed the request without counting it. If the store drops the call, it is sent again. */
+  /** Whether the fallback has allowed the request uncounted. If the store drops the call, it is sent again. */
   isUncounted?(request: Request, answer: Answer): boolean;
 }
 
