@@ -100,9 +100,11 @@ export function outageContract(
     const proxy = await startFaultProxy({ target: owner.port });
     const map = { [`${host}:${owner.port}`]: { host, port: proxy.port } };
     const { client, close } = await open(entry ?? proxy.port, options, map);
+    const limits = [tokenBucket({ capacity: 5, refill: "1/d" })];
     const limiter = createLimiter({
       store: redisStore({ client }),
-      policies: { login: { limits: [tokenBucket({ capacity: 5, refill: "1/d" })], timeout: 100 } },
+      // Under "allow", the limiter hands nothing back, so only the client's own queue could deliver a check.
+      policies: { login: { limits, timeout: 100, onStoreFailure: "allow" } },
       telemetry: { onWarning() {} },
     });
     t.onTestFinished(async () => {
@@ -128,7 +130,7 @@ export function outageContract(
     // A call in flight when the connection closes may always be charged, so the first one costs nothing.
     await limiter.peek(request);
     for (let login = 0; login < 3; login += 1)
-      assert.equal((await limiter.check(request)).source, "fallback");
+      assert.equal((await limiter.check(request)).source, "fail-open");
     // The outage outlasts the last check.
     await limiter.peek(request);
 
