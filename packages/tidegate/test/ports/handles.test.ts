@@ -68,7 +68,7 @@ test("a limiter recognises the outage of another copy's store, and sends its set
 
   store.set("down");
   assert.equal((await limiter.settle(reservation, 2)).pending, true);
-  await assert.rejects(limiter.reset(ann), (error) => error instanceof copy.TidegateError);
+  await assert.rejects(limiter.usage(ann), (error) => error instanceof copy.TidegateError);
 
   store.set("up");
   // Long enough for the circuit to close, and for the settlement of 2 units to be sent again.
