@@ -653,6 +653,18 @@ cases:
     - { settle: { used: 30 }, expect: { settled: true } }
     - { usage: { policy: local-work }, eventually: true, expect: { limits.0.used: 30, limits.1.remaining: 1000 } }
 
+  the service extends and settles its reservation, even if the fallback holds the same id:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { reserve: { policy: local-work, cost: 800, id: repeated }, expect: { allowed: true, source: fallback } }
+    - service: mend
+    - { reserve: { policy: local-work, cost: 800, id: repeated }, expect: { allowed: true, source: local } }
+    - { extend: {}, expect: { extended: true } }
+    - { sent: { method: extend, having: holds the same id } }
+    - { settle: { used: 10 }, expect: { settled: true } }
+    - { usage: { policy: local-work }, expect: { limits.0.used: 10, limits.0.held: 0 } }
+
   a frozen service opens the circuit, and closes it when it thaws:
     - open: { url: [counted], timeoutMs: 500 }
     - { check: { policy: many }, eventually: true, expect: { source: local } }

@@ -9,8 +9,8 @@ import { listIn, type RequestsBody } from "./request-bodies.ts";
 /** A symbol, so that the URL survives a copy of a reservation, but stays out of its JSON. */
 const GRANTED_BY = Symbol("origin");
 
-/** A reservation with the URL of the endpoint that granted it. The URL is absent for the client's first endpoint. */
-type GrantedHeld = Held & { [GRANTED_BY]?: string };
+/** A reservation with the URL of the endpoint that granted it. It is undefined for the client's first endpoint. */
+type GrantedHeld = Held & { [GRANTED_BY]?: string | undefined };
 
 /** A call of the method with this name. */
 export interface RemoteCall {
@@ -54,7 +54,7 @@ function withoutProblems<Result>(late: (result: Result | undefined) => void) {
 
 /** Returns the result of an answer, with what JSON cannot carry. It is completed in place, to save a copy per call. */
 export function readResult({ method }: RemoteCall, { result, url }: BatchAnswer): unknown {
-  if (method === "reserve" && url !== undefined) {
+  if (method === "reserve") {
     const reservation = result as GrantedHeld;
     reservation[GRANTED_BY] = url;
   }
@@ -64,6 +64,12 @@ export function readResult({ method }: RemoteCall, { result, url }: BatchAnswer)
     for (const [index, part] of result.parts.entries()) result.parts[index] = part ?? undefined;
   }
   return result;
+}
+
+/** Whether the service has granted a reservation. After a trip through JSON, only its `source` can show that. */
+export function isFromService(held: Held): boolean {
+  const { source = "fallback" } = held as Partial<Decision>;
+  return GRANTED_BY in held || (source !== "fallback" && source !== "fail-open");
 }
 
 function hasParts(result: unknown): result is { parts: unknown[] } {

@@ -26,7 +26,7 @@ import { MAX_RECORD_MS, rejectBareNumber } from "tidegate/internal/options";
 import { messageOf, withResolvers } from "tidegate/internal/platform";
 import { failOpen } from "./fallback/uncounted.ts";
 import type { Remote } from "./remote.ts";
-import type { RequestDenials } from "./remote-call.ts";
+import { isFromService, type RequestDenials } from "./remote-call.ts";
 import { heldBody, listIn, type RequestsBody, requestsBody, withId } from "./request-bodies.ts";
 
 /** In place of the units used: the settlement only releases the permits, and the estimate stays charged. */
@@ -140,8 +140,9 @@ async function settle(remote: Remote, reservation: LinkedHeld, used: Used): Prom
   }
   reservation[ON_SETTLE]?.(used);
 
+  // Both sides hold the id if the caller has repeated a call whose answer was lost.
   const local = await remote.changeInFallback((limiter) => limiter.settle(held, used));
-  if (local !== undefined) return local;
+  if (local !== undefined && !isFromService(reservation)) return local;
 
   const post = (used: Used) => {
     const body = { ...held, used };
@@ -169,7 +170,8 @@ async function settle(remote: Remote, reservation: LinkedHeld, used: Used): Prom
 async function extend(remote: Remote, reservation: Held): Promise<boolean> {
   const body = heldBody(withoutFailOpen(reservation));
   const local = await remote.changeInFallback((limiter) => limiter.extend(body));
-  return local ?? remote.callEvenIfClosing({ method: "extend", body }, { held: reservation });
+  if (local !== undefined && !isFromService(reservation)) return local;
+  return remote.callEvenIfClosing({ method: "extend", body }, { held: reservation });
 }
 
 /** Leaves out the requests of a list that were allowed without a count. They would seem to be lost. */

@@ -106,7 +106,8 @@ class Driver(logging.Handler):
     async def do_block(self, durationMs, **request):
         await self.call("block", seconds=durationMs / 1000, **request)
 
-    async def do_reserve(self, ttlMs=None, requests=None, policy=None, **request):
+    async def do_reserve(self, ttlMs=None, requests=None, policy=None, id=None, **request):
+        # This client chooses the id of each reservation itself.
         enter = self.blocks.enter_context if IS_BLOCKING else self.blocks.enter_async_context
         block = self.client.reserve(requests or policy, **request, ttl=ttlMs and ttlMs / 1000)
         self.reservation = await result_of(enter(block))

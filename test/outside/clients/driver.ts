@@ -69,8 +69,8 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   block: ({ durationMs, ...request }) => client.block(request, `${durationMs}ms`),
 
   // Reservations. The later steps apply to the last one.
-  async reserve({ ttlMs, ...request }) {
-    reservation = await client.reserve(request.requests ?? request, { ttl: withUnit(ttlMs) });
+  async reserve({ id, ttlMs, ...request }) {
+    reservation = await client.reserve(request.requests ?? request, { id, ttl: withUnit(ttlMs) });
     return reservation;
   },
   // JSON has no undefined, so a list has null for a request without a cost.
