@@ -782,7 +782,7 @@ cases:
     - { check: { policy: api }, times: 2, expect: { allowed: true, source: fallback } }
     - { check: { policy: api }, times: 20, expect: { allowed: false, source: fallback } }
 
-  a denial holds in an outage, for the same limits and no smaller cost:
+  a denial holds in an outage, for the same limits and any cost above the remaining units:
     - open: { url: [counted] }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - { check: { policy: api }, expect: { allowed: false, source: local } }
@@ -799,11 +799,26 @@ cases:
     - { check: { policy: api, plan: pro }, expect: { allowed: true } }
     - { check: { policy: api, key: other }, expect: { allowed: true } }
     - { check: { policy: open, cost: 2 }, expect: { allowed: false, source: cache } }
-    - { check: { policy: open }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: open }, expect: { allowed: false, source: cache } }
     - { check: { policy: tokens, cost: { tokens: 60 } }, expect: { allowed: false, source: cache } }
-    - { check: { policy: tokens, cost: { tokens: 5 } }, expect: { allowed: true } }
+    - { check: { policy: tokens, cost: { tokens: 11 } }, expect: { allowed: false, source: cache } }
+    - { check: { policy: tokens, cost: { tokens: 10 } }, expect: { allowed: true } }
     - { check: { requests: [{ policy: dozen }, { policy: api }] }, expect: { allowed: false, source: cache } }
     - { check: { policy: dozen }, expect: { allowed: true, remaining: 11 } }
+
+  an allowed request drops a denial only if it shows room for the denied cost:
+    - open: { url: [counted] }
+    - { check: { policy: api }, times: 3 }
+    - { check: { policy: api, cost: 0 }, expect: { allowed: true } }
+    - { check: { policy: dozen, cost: 8 }, times: 2 }
+    - { check: { policy: dozen, cost: 3 }, expect: { allowed: true, remaining: 1 } }
+    - { check: { policy: api, key: upgraded }, times: 3 }
+    - { check: { policy: api, key: upgraded, plan: pro, cost: 0 }, expect: { allowed: true, remaining: 2 } }
+    - service: cut
+    - { check: { policy: api }, expect: { allowed: false, source: cache } }
+    - { check: { policy: dozen, cost: 2 }, expect: { allowed: false, source: cache, remaining: 1 } }
+    - { check: { policy: dozen }, expect: { allowed: true, source: fallback } }
+    - { check: { policy: api, key: upgraded }, expect: { allowed: true, source: fallback } }
 
   a block holds in an outage, whoever has made it:
     - open: { url: [counted] }

@@ -42,11 +42,17 @@ type knownDenial struct {
 	wait             time.Duration // Never if the key is blocked for good
 
 	cost           Cost
+	unit           string // of the limit that has denied, as far as the catalog shows it
 	choice         uint64
 	catalogVersion string
 }
 
 func (d knownDenial) isBlock() bool { return d.limit == 0 && d.limitName == blockedName }
+
+// coversCost reports whether a cost is more than remains, or no less than the denied one.
+func (d knownDenial) coversCost(cost Cost) bool {
+	return amountOf(cost, d.unit) > d.remaining || isAtLeast(cost, d.cost)
+}
 
 func (d knownDenial) waitLeft() time.Duration {
 	if d.wait == Never {
@@ -83,7 +89,7 @@ func (k *knownKeys) observe(policies *catalog, requests []Request, whole *Decisi
 
 func (k *knownKeys) observeDenialLocked(policies *catalog, request Request, decision *Decision) {
 	if decision.Allowed {
-		k.denials.Delete(k.hashKey(request))
+		k.dropIfRefutedLocked(request, decision)
 		return
 	}
 
@@ -93,14 +99,37 @@ func (k *knownKeys) observeDenialLocked(policies *catalog, request Request, deci
 		remaining:      decision.Remaining,
 		since:          time.Now(),
 		wait:           decision.RetryAfter,
-		cost:           request.Cost,
+		cost:           cloneCost(request.Cost),
 		choice:         k.hashChoice(request),
 		catalogVersion: policies.Version,
+	}
+	for _, l := range policies.Limits[decision.Policy][request.Plan] {
+		if l.Name == decision.LimitName {
+			denial.unit = l.Unit
+		}
 	}
 	// Held units may come back at any time, and a cost above the limit shows nothing about the key's count.
 	if denial.isBlock() || (!decision.OnlyHeld && denial.wait != Never) {
 		k.denials.Set(k.hashKey(request), denial)
 	}
+}
+
+// dropIfRefutedLocked receives an allowed decision. That ends a block, but another denial only if it shows room for the
+// denied cost.
+func (k *knownKeys) dropIfRefutedLocked(request Request, decision *Decision) {
+	key := k.hashKey(request)
+	known, ok := k.denials.Get(key)
+	if !ok {
+		return
+	}
+
+	room := max(amountOf(request.Cost, known.unit), decision.Remaining)
+	if known.isBlock() || room >= amountOf(known.cost, known.unit) {
+		k.denials.Delete(key)
+		return
+	}
+	known.remaining = decision.Remaining
+	k.denials.Set(key, known)
 }
 
 func (k *knownKeys) observeLimitLocked(policies *catalog, request Request, decision *Decision) {
@@ -153,7 +182,7 @@ func (k *knownKeys) dropUnlessBlocked(request Request) {
 }
 
 // findDenial returns the denial that still holds for a request. A block covers every request of its key. Another
-// denial needs the same limits, and no smaller cost.
+// denial needs the same limits, and a cost that it covers.
 func (k *knownKeys) findDenial(policies *catalog, request Request) (_ Decision, holds bool) {
 	k.mu.Lock()
 	known, ok := k.denials.Get(k.hashKey(request))
@@ -164,7 +193,7 @@ func (k *knownKeys) findDenial(policies *catalog, request Request) (_ Decision, 
 		return Decision{}, false
 	}
 	hasSameLimits := known.catalogVersion == policies.Version && known.choice == k.hashChoice(request)
-	if !known.isBlock() && !(hasSameLimits && isAtLeast(request.Cost, known.cost)) {
+	if !known.isBlock() && !(hasSameLimits && known.coversCost(request.Cost)) {
 		return Decision{}, false
 	}
 

@@ -1,8 +1,8 @@
 // The latest denial of each key. During an outage, it holds until its time to retry, so that a blocked or exhausted key
 // does not start again with a whole limit. clients/README.md has the rules, which all clients follow.
 
-import type { CheckRequest, Clock, Decision } from "tidegate";
-import { BLOCKED, isBlocked } from "tidegate/internal";
+import type { CheckRequest, Clock, Decision, LimitDescription } from "tidegate";
+import { BLOCKED, costOf, isBlocked } from "tidegate/internal";
 import { setNewest } from "tidegate/internal/platform";
 import { nameOfChoice, nameOfKey } from "./request-names.ts";
 import { failClosed } from "./uncounted.ts";
@@ -10,8 +10,10 @@ import { failClosed } from "./uncounted.ts";
 const MAX_DENIALS = 20_000;
 
 interface KnownDenial {
-  readonly decision: Decision;
+  decision: Decision;
   readonly cost: Cost;
+  /** The unit of the limit that has denied, as far as the catalog shows it. */
+  readonly unit: string | undefined;
   readonly choice: string;
   /** The decision's times count from this instant, in microseconds. */
   readonly askedAt: number;
@@ -44,12 +46,21 @@ export class KnownDenials {
     };
   }
 
-  /** Receives a counted decision of the service for a request, which was sent at `askedAt`. */
-  observe(request: CheckRequest, decision: Decision, askedAt: number): void {
+  /**
+   * Receives a counted decision of the service for a request, which was sent at `askedAt`.
+   * @param common the limits of the request's policy or plan.
+   */
+  observe(
+    request: CheckRequest,
+    decision: Decision,
+    askedAt: number,
+    common: readonly LimitDescription[],
+  ): void {
     if (decision.allowed) {
-      this.drop(request);
+      this.#dropIfRefuted(request, decision);
     } else if (isLasting(decision)) {
-      this.#add(request, decision, askedAt);
+      const unit = common.find(({ name }) => name === decision.limitName)?.unit;
+      this.#add(request, decision, askedAt, unit);
     }
   }
 
@@ -75,7 +86,17 @@ export class KnownDenials {
     }
   }
 
-  #add(request: CheckRequest, source: Decision, askedAt: number): void {
+  /** An allowed request ends a block. It ends another denial only if it shows room for the denied cost. */
+  #dropIfRefuted(request: CheckRequest, { remaining }: Decision): void {
+    const denial = this.#byKey.size > 0 ? this.#byKey.get(nameOfKey(request)) : undefined;
+    if (denial === undefined) return;
+
+    const room = Math.max(costOf(denial, request.cost), remaining);
+    if (isBlocked(denial.decision) || room >= costOf(denial, denial.cost)) this.drop(request);
+    else denial.decision = { ...denial.decision, remaining };
+  }
+
+  #add(request: CheckRequest, source: Decision, askedAt: number, unit?: string): void {
     // The source may be a reservation or a status, and have fields that must not be repeated.
     const { policy, key, limitName, limit, remaining, retryAfterMs, resetAfterMs } = source;
     const numbers = { limitName, limit, remaining, retryAfterMs, resetAfterMs, nearLimit: true };
@@ -83,7 +104,7 @@ export class KnownDenials {
 
     const { cost = 1 } = request;
     const copiedCost = typeof cost === "number" ? cost : { ...cost };
-    const denial = { decision, cost: copiedCost, choice: nameOfChoice(request), askedAt };
+    const denial = { decision, cost: copiedCost, unit, choice: nameOfChoice(request), askedAt };
     setNewest(this.#byKey, nameOfKey(request), denial, MAX_DENIALS);
   }
 }
@@ -93,10 +114,14 @@ function isLasting(denial: Decision): boolean {
   return isBlocked(denial) || (!denial.onlyHeld && denial.retryAfterMs !== null);
 }
 
-/** A block covers every request of its key. Another denial covers those with the same limits and no smaller cost. */
-function covers({ decision, cost, choice }: KnownDenial, request: CheckRequest): boolean {
+/**
+ * A block covers every request of its key. Another denial covers those with the same limits, if they cost more than
+ * remains, or no less than the denied request.
+ */
+function covers({ decision, cost, unit, choice }: KnownDenial, request: CheckRequest): boolean {
   if (isBlocked(decision)) return true;
-  return choice === nameOfChoice(request) && isAtLeast(request.cost ?? 1, cost);
+  if (choice !== nameOfChoice(request)) return false;
+  return costOf({ unit }, request.cost) > decision.remaining || isAtLeast(request.cost ?? 1, cost);
 }
 
 function isAtLeast(cost: Cost, other: Cost): boolean {

@@ -155,11 +155,9 @@ export class Mirror {
       if (!decision || !isCounted(decision)) continue;
 
       this.#decider.observe(decision, askedAt);
-      this.denials.observe(request, decision, askedAt);
-      if (request.limits === undefined) {
-        const common = this.#withoutCounting.findLimits(decision.policy, request.plan);
-        this.#raisedKeys.observe(request, decision, common);
-      }
+      const common = this.#withoutCounting.findLimits(decision.policy, request.plan);
+      this.denials.observe(request, decision, askedAt, common);
+      if (request.limits === undefined) this.#raisedKeys.observe(request, decision, common);
     }
   }
 

@@ -13,10 +13,11 @@ from collections import OrderedDict
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from .._catalog import NO_PLAN, Catalog
+from .._catalog import NO_PLAN, Catalog, Limit
 from .._requests import Cost, Json, cost_of
 from .._results import Decision
 from .decisions import deny_blocked, deny_for, unlimited
+from .local_counts import amount_in
 
 MAX_DENIALS = 20_000
 MAX_RAISED_KEYS = 100_000
@@ -35,6 +36,8 @@ class _Denial:
     ends_at: float
     """On the monotonic clock. Infinite if the key is blocked for good."""
     cost: Cost = 0
+    unit: str | None = None
+    """Of the limit that has denied, as far as the catalog shows it."""
     choice: int = 0
     catalog_version: str = ""
 
@@ -43,9 +46,19 @@ class _Denial:
         return self.limit == 0 and self.limit_name == BLOCKED
 
     def covers(self, catalog: Catalog, request: Json) -> bool:
-        """A block covers every request of its key. Another denial needs the same limits, and no smaller cost."""
+        """A block covers every request of its key. Another denial needs the same limits.
+
+        The request must then cost more than remains, or no less than the denied one.
+        """
+        cost = cost_of(request)
+        is_too_much = amount_in(cost, self.unit) > self.remaining or _is_at_least(cost, self.cost)
         has_same_limits = self.catalog_version == catalog["version"] and self.choice == _hash_choice(request)
-        return self.is_block or (has_same_limits and _is_at_least(cost_of(request), self.cost))
+        return self.is_block or (has_same_limits and is_too_much)
+
+    def is_refuted_by(self, request: Json, allowed: Decision) -> bool:
+        """An allowed request ends a block. It ends another denial only if it shows room for the denied cost."""
+        room = max(amount_in(cost_of(request), self.unit), allowed.remaining)
+        return self.is_block or room >= amount_in(self.cost, self.unit)
 
 
 class KnownKeys:
@@ -64,7 +77,9 @@ class KnownKeys:
         key = _hash_key(request)
         with self._lock:
             if decision.allowed:
-                self._denials.pop(key, None)
+                known = self._denials.pop(key, None)
+                if known and not known.is_refuted_by(request, decision):
+                    self._denials[key] = replace(known, remaining=decision.remaining)
             elif denial := _to_lasting_denial(catalog, request, decision):
                 _set_newest(self._denials, key, denial, MAX_DENIALS)
 
@@ -113,12 +128,14 @@ class KnownKeys:
 
 def _to_lasting_denial(catalog: Catalog, request: Json, decision: Decision) -> _Denial | None:
     wait = math.inf if decision.retry_after is None else decision.retry_after
+    units = {limit["name"]: limit.get("unit") for limit in _common_limits(catalog, request, decision)}
     denial = _Denial(
         limit_name=decision.limit_name,
         limit=decision.limit,
         remaining=decision.remaining,
         ends_at=time.monotonic() + wait,
         cost=copy.copy(cost_of(request)),
+        unit=units.get(decision.limit_name),
         choice=_hash_choice(request),
         catalog_version=catalog["version"],
     )
@@ -127,8 +144,12 @@ def _to_lasting_denial(catalog: Catalog, request: Json, decision: Decision) -> _
     return denial if is_lasting else None
 
 
+def _common_limits(catalog: Catalog, request: Json, decision: Decision) -> list[Limit]:
+    return catalog["limits"].get(decision.policy, {}).get(request.get("plan", NO_PLAN), [])
+
+
 def _shows_raised_limit(catalog: Catalog, request: Json, decision: Decision) -> bool:
-    common = catalog["limits"].get(decision.policy, {}).get(request.get("plan", NO_PLAN), [])
+    common = _common_limits(catalog, request, decision)
     # A limit with a new name replaces all common ones, so it is compared with each.
     namesakes = [limit for limit in common if limit["name"] == decision.limit_name]
     return any(decision.limit > limit["limit"] for limit in namesakes or common)

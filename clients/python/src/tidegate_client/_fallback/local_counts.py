@@ -97,9 +97,14 @@ class LocalCounts:
 
 
 def amount_for(cost: Cost, limit: Limit) -> int:
-    """Return the units that a cost takes from a limit. With a cost by unit, a limit without a unit counts 1."""
+    """Return the units that a cost takes from a limit."""
+    return amount_in(cost, limit.get("unit"))
+
+
+def amount_in(cost: Cost, unit: str | None) -> int:
+    """Return the amount of a cost in one unit. With a cost by unit, a limit without a unit counts 1."""
     if isinstance(cost, dict):
-        return cost.get(limit["unit"], 0) if "unit" in limit else 1
+        return 1 if unit is None else cost.get(unit, 0)
     return cost
 
 
