@@ -12,6 +12,14 @@ policies:
       - { key: "banned*", blocked: true }
       - { key: "paying*", plan: pro }
       - { key: "partner*", unlimited: true }
+      - { key: renamed, only: true, limits: [{ name: contract, algorithm: token-bucket, capacity: 6, refill: 1/d }] }
+  tiers:
+    limits:
+      - { name: calls, algorithm: token-bucket, capacity: 3, refill: 1/d }
+      - { name: tokens, algorithm: token-bucket, capacity: 10, refill: 1/d, unit: tokens }
+    overrides:
+      - { key: throttled, limits: [{ name: throttle, algorithm: token-bucket, capacity: 9, refill: 1/d, unit: tokens }] }
+      - { key: wordy, limits: [{ name: tokens, algorithm: token-bucket, capacity: 20, refill: 1/d, unit: tokens }] }
   closed: { <<: *two, onStoreFailure: deny }
   shared: { <<: *two, onStoreFailure: local }
   divided: { <<: *two, onStoreFailure: share, blockFor: 7d }
@@ -857,14 +865,18 @@ cases:
     - { check: { policy: api, key: upgraded }, expect: { allowed: true } }
     - { check: { policy: paced }, eventually: true, expect: { allowed: true, source: fallback } }
 
-  local does not hold a key with a higher limit to that of its policy:
+  local counts a key with a higher limit against that limit:
     - open: { url: [counted] }
     - { check: { policy: guarded, key: paying }, expect: { limit: 4 } }
     - { check: { policy: guarded, key: partner }, expect: { allowed: true } }
     - { check: { policy: guarded, key: paying-too-much }, times: 5 }
     - { check: { policy: guarded }, expect: { limit: 2 } }
+    - { check: { policy: tiers, key: wordy, cost: { tokens: 19 } }, expect: { limit: 20 } }
     - service: cut
-    - { check: { policy: guarded, key: paying }, times: 3, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: guarded, key: paying }, times: 3, expect: { allowed: true, source: fallback, limit: 4 } }
+    - { reserve: { policy: tiers, key: wordy, cost: { tokens: 20 } }, expect: { allowed: true, source: fallback } }
+    - { settle: { used: { tokens: 15 } }, expect: { settled: true } }
+    - { check: { policy: tiers, key: wordy, cost: { tokens: 6 } }, expect: { allowed: false, limit: 20, remaining: 5 } }
     - { check: { policy: guarded, key: partner, cost: 50 }, expect: { allowed: true, source: fail-open } }
     - { check: { policy: guarded, key: paying-too-much }, expect: { allowed: false, source: cache } }
     - { check: { policy: guarded }, expect: { allowed: true, source: fallback } }
@@ -872,6 +884,18 @@ cases:
     - { check: { policy: jobs }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: true } }
     - { check: { policy: jobs }, expect: { allowed: true } }
+    - { check: { policy: guarded, key: paying }, expect: { allowed: false, source: fallback, limit: 4 } }
+    - { refund: { policy: guarded, key: paying }, expect: { limit: 4, remaining: 1 } }
+
+  a limit with a new name switches no other limit off:
+    - open: { url: [counted] }
+    - { check: { policy: tiers, key: throttled, cost: { tokens: 5 } }, expect: { limitName: throttle, remaining: 4 } }
+    - { check: { policy: guarded, key: renamed }, expect: { limitName: contract, remaining: 5 } }
+    - service: cut
+    - { check: { policy: tiers, key: throttled }, times: 3, expect: { allowed: true, source: fallback } }
+    - { check: { policy: tiers, key: throttled }, expect: { allowed: false, limit: 3 } }
+    - { check: { policy: guarded, key: renamed }, times: 5, expect: { allowed: true, source: fallback } }
+    - { check: { policy: guarded, key: renamed }, expect: { allowed: false, limit: 5 } }
 
   the options replace the answer of a policy, and divide its limit:
     - open: { url: [counted], onServiceFailure: share, expectedClients: 2 }

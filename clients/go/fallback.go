@@ -75,9 +75,6 @@ func (f *fallback) decideWithoutCounting(policies *catalog, request Request, r r
 	if denial, holds := f.known.findDenial(policies, request); holds && !r.isShadow {
 		return denial, true
 	}
-	if r.mode == Local && f.known.isRaised(request) {
-		r.mode = Allow
-	}
 	return r.decideWithoutCounting(request, cause)
 }
 
@@ -132,7 +129,8 @@ func (f *fallback) findRules(policies *catalog, request Request) (rules, error) 
 	name := policies.policyFor(request)
 	settings := policies.Policies[name]
 	mode := cmp.Or(f.forcedMode, settings.OnStoreFailure, Local)
-	return rules{policy: name, mode: mode, isShadow: settings.Shadow, limits: limits}, nil
+	common := rules{policy: name, mode: mode, isShadow: settings.Shadow, limits: limits}
+	return f.known.withRaisedLimits(request, common), nil
 }
 
 // rulesWithLimits is findRules for a refund or a reset. It reports false if the request cannot have any counts, because

@@ -13,6 +13,8 @@ type rules struct {
 	mode     FailureMode
 	isShadow bool
 	limits   []limit.Spec // without the soft ones, which deny nothing
+
+	isUnlimited bool // an override exempts the key
 }
 
 // decideWithoutCounting decides a request whose call has failed with cause. It reports false if the decision depends on
@@ -34,7 +36,7 @@ func (r rules) decideWithoutCounting(request Request, cause error) (Decision, bo
 		return allowed, true
 	case errors.Is(cause, errOverload):
 		return allowed.deniedAsUnavailable("overload"), true
-	case r.mode == Allow:
+	case r.mode == Allow || r.isUnlimited:
 		// Any cost passes, since the key may have an override or a grant that the catalog lacks.
 		return allowed, true
 	case isTooLarge:

@@ -32,7 +32,22 @@ type knownKeys struct {
 	denials recent.Map[uint64, knownDenial]
 	// These keys had a higher limit than the catalog's, from an override or a grant. Counting them by the catalog would
 	// deny a customer within its own limit.
-	raised recent.Map[uint64, struct{}]
+	raised recent.Map[uint64, raise]
+}
+
+// A raise has the numbers of a key's last decision.
+type raise struct {
+	limitName        string
+	limit, remaining int64 // remaining is 0 if it shows nothing about the other limits
+}
+
+// sizeShown returns the least size that a limit has for the key. An allowed decision describes the limit with the
+// fewest remaining units, so each other limit has at least as many.
+func (r raise) sizeShown(l limit.Spec) int64 {
+	if l.Name == r.limitName {
+		return r.limit
+	}
+	return r.remaining
 }
 
 type knownDenial struct {
@@ -137,14 +152,17 @@ func (k *knownKeys) observeLimitLocked(policies *catalog, request Request, decis
 		return
 	}
 
-	// A limit with a new name replaces all common ones, so it is compared with each.
+	// The remaining amounts of different units cannot be compared.
 	common := policies.Limits[decision.Policy][request.Plan]
-	if i := slices.IndexFunc(common, func(l limit.Spec) bool { return l.Name == decision.LimitName }); i >= 0 {
-		common = common[i : i+1]
-	}
+	_, isByUnit := request.Cost.(ByUnit)
+	hasUnits := isByUnit || slices.ContainsFunc(common, func(l limit.Spec) bool { return l.Unit != noUnit })
 
-	if slices.ContainsFunc(common, func(l limit.Spec) bool { return decision.Limit > l.Limit }) {
-		k.raised.Set(k.hashKey(request), struct{}{})
+	shown := raise{limitName: decision.LimitName, limit: decision.Limit}
+	if decision.Allowed && !hasUnits {
+		shown.remaining = decision.Remaining
+	}
+	if slices.ContainsFunc(common, func(l limit.Spec) bool { return shown.sizeShown(l) > l.Limit }) {
+		k.raised.Set(k.hashKey(request), shown)
 	} else {
 		k.raised.Delete(k.hashKey(request))
 	}
@@ -205,12 +223,21 @@ func (k *knownKeys) findDenial(policies *catalog, request Request) (_ Decision, 
 	return decision, true
 }
 
-// isRaised reports whether the key had a higher limit than the catalog's in its last decision.
-func (k *knownKeys) isRaised(request Request) bool {
+// withRaisedLimits returns the rules with the limits of the request's key, if that is raised and the mode is Local.
+func (k *knownKeys) withRaisedLimits(request Request, r rules) rules {
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	_, ok := k.raised.Get(k.hashKey(request))
-	return ok && request.Limits == nil
+	shown, ok := k.raised.Get(k.hashKey(request))
+	k.mu.Unlock()
+	if !ok || r.mode != Local || request.Limits != nil {
+		return r
+	}
+
+	r.isUnlimited = shown.limit == maxUnits
+	r.limits = slices.Clone(r.limits)
+	for i, l := range r.limits {
+		r.limits[i].Limit = max(l.Limit, shown.sizeShown(l))
+	}
+	return r
 }
 
 func (k *knownKeys) hashKey(request Request) uint64 {

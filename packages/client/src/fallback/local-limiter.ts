@@ -14,6 +14,7 @@ import {
   type PolicyStore,
 } from "tidegate/internal";
 import type { Offline } from "./offline.ts";
+import type { RaisedKeys } from "./raised-keys.ts";
 import { StaleCounts } from "./stale-counts.ts";
 
 type PolicyVersion = Pick<LimiterOptions, "policies" | "defaultPolicy" | "region" | "telemetry">;
@@ -24,13 +25,11 @@ export class LocalLimiter {
   readonly #store: PolicyStore;
 
   /** @param answeredAt returns when the service last answered, in microseconds. */
-  constructor(clients: number, answeredAt: () => number) {
+  constructor(clients: number, answeredAt: () => number, raised: RaisedKeys) {
     const clock = createSystemClock();
     this.#answers = new FailureAnswers(new InMemory({ clock }), clock, () => clients);
-    this.#store = createFallbackStore(
-      this.#answers,
-      new StaleCounts(this.#answers, clock, answeredAt),
-    );
+    const stale = new StaleCounts(this.#answers, clock, answeredAt);
+    this.#store = createFallbackStore(this.#answers, stale, raised);
   }
 
   /** Creates the limiter for one version of the policies. */
@@ -79,8 +78,15 @@ function waiveCostIfAllowed(part: Part): Part {
 }
 
 /** Decides as the library does while its shared store is unavailable: by `onStoreFailure`. */
-function createFallbackStore(answers: FailureAnswers, stale: StaleCounts): PolicyStore {
-  function decide(operation: "check" | "peek", part: Part): Decision {
+function createFallbackStore(
+  answers: FailureAnswers,
+  stale: StaleCounts,
+  raised: RaisedKeys,
+): PolicyStore {
+  const raise = (part: Part) => raised.withRaisedLimits(part);
+
+  function decide(operation: "check" | "peek", requested: Part): Decision {
+    const part = raise(requested);
     stale.dropIfStale(part);
     const decision = answers.decide(operation, waiveCostIfAllowed(part), NO_RETRY_PLANNED);
     if (operation === "check" && decision.allowed) stale.recordCharge(part);
@@ -88,8 +94,8 @@ function createFallbackStore(answers: FailureAnswers, stale: StaleCounts): Polic
   }
 
   function take(command: Parameters<FailureAnswers["take"]>[0]): Outcome {
-    for (const part of command.parts) stale.dropIfStale(part);
-    const parts = command.parts.map(waiveCostIfAllowed);
+    const parts = command.parts.map(raise).map(waiveCostIfAllowed);
+    for (const part of parts) stale.dropIfStale(part);
     const outcome = answers.take({ ...command, parts }, NO_RETRY_PLANNED);
     if (outcome.done) {
       for (const part of parts) stale.recordCharge(part);
@@ -100,9 +106,13 @@ function createFallbackStore(answers: FailureAnswers, stale: StaleCounts): Polic
   return {
     check: (part) => decide("check", part),
     peek: (part) => decide("peek", part),
-    run(command) {
-      if (command.kind === "take") return take(command);
+    run(requested) {
+      if (requested.kind === "take") return take(requested);
 
+      const command =
+        "parts" in requested
+          ? { ...requested, parts: requested.parts.map(raise) }
+          : { ...requested, part: raise(requested.part) };
       if (command.kind === "reset" || command.kind === "unblock") {
         answers.mirror(command);
       }

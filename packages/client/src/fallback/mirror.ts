@@ -53,7 +53,11 @@ export class Mirror {
     this.#telemetry = telemetry;
     this.#withoutCounting = new UncountedPolicies(settings);
     this.#decider = this.#withoutCounting;
-    this.#localLimiter = new LocalLimiter(settings.expectedClients ?? 1, answeredAt);
+    this.#localLimiter = new LocalLimiter(
+      settings.expectedClients ?? 1,
+      answeredAt,
+      this.#raisedKeys,
+    );
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 
@@ -101,7 +105,7 @@ export class Mirror {
     if (this.lacks(request.policy)) return this.#decideWithoutPolicy(request);
 
     const denial = this.denials.find(request);
-    if (denial === undefined && !this.#raisedKeys.has(request)) return undefined;
+    if (denial === undefined && !this.#raisedKeys.isUnlimited(request)) return undefined;
 
     const policy = this.#decider.describe(request.policy ?? "", request.key, request);
     if (policy.shadow) return undefined;

@@ -96,12 +96,10 @@ class Fallback:
     def _decide_request(
         self, catalog: Catalog | None, method: str, request: Json, *, is_overload: bool
     ) -> tuple[Decision, list[Charge]]:
-        rules = find_rules(catalog, request, self._forced_mode)
+        rules = self._find_rules(catalog, request)
         denial = None if rules.is_shadow else self.known_keys.find_denial(catalog, rules.policy, request)
         if denial is not None:
             return denial, []
-        if rules.mode == "local" and self.known_keys.is_raised(request):
-            rules = replace(rules, mode="allow")
 
         uncounted = _decide_uncounted(request, rules, is_overload=is_overload)
         if uncounted is not None:
@@ -112,9 +110,12 @@ class Fallback:
         clients = self._expected_clients if rules.mode == "share" else 1
         return LocalRequest(rules.policy, request["key"], cost_of(request), rules.limits, clients)
 
+    def _find_rules(self, catalog: Catalog | None, request: Json) -> Rules:
+        return self.known_keys.with_raised_limits(request, find_rules(catalog, request, self._forced_mode))
+
     def _find_local_rules(self, catalog: Catalog | None, request: Json) -> Rules | None:
         try:
-            rules = find_rules(catalog, request, self._forced_mode)
+            rules = self._find_rules(catalog, request)
         except TidegateError:
             return None
         return rules if rules.mode == "local" and rules.limits else None
@@ -132,7 +133,7 @@ def _decide_uncounted(request: Json, rules: Rules, *, is_overload: bool) -> Deci
         return allowed
     if is_overload:
         return deny_unavailable(allowed, "overload")
-    if rules.mode == "allow":
+    if rules.mode == "allow" or rules.is_unlimited:
         # Any cost passes, since the key may have an override or a grant that the catalog lacks.
         return allowed
 

@@ -14,10 +14,11 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from .._catalog import NO_PLAN, Catalog, Limit
-from .._requests import Cost, Json, cost_of
+from .._requests import MAX_UNITS, Cost, Json, cost_of
 from .._results import Decision
 from .decisions import deny_blocked, deny_for, unlimited
 from .local_counts import amount_in
+from .rules import Rules
 
 MAX_DENIALS = 20_000
 MAX_RAISED_KEYS = 100_000
@@ -61,13 +62,30 @@ class _Denial:
         return self.is_block or room >= amount_in(self.cost, self.unit)
 
 
+@dataclass(frozen=True, slots=True)
+class _Raise:
+    """The numbers of a key's last decision."""
+
+    limit_name: str
+    limit: int
+    remaining: int
+    """0 if it shows nothing about the other limits."""
+
+    def size_shown(self, limit: Limit) -> int:
+        """Return the least size that a limit has for the key.
+
+        An allowed decision describes the limit with the fewest remaining units, so each other has at least as many.
+        """
+        return self.limit if limit["name"] == self.limit_name else self.remaining
+
+
 class KnownKeys:
     """Keys are stored as hashes, because they may be long. Any thread may use it."""
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
         self._denials: OrderedDict[int, _Denial] = OrderedDict()
-        self._raised: OrderedDict[int, bool] = OrderedDict()
+        self._raised: OrderedDict[int, _Raise] = OrderedDict()
 
     def observe(self, catalog: Catalog | None, request: Json, decision: Decision) -> None:
         """Receive the service's decision of one request."""
@@ -85,8 +103,8 @@ class KnownKeys:
 
             if "limits" in request:
                 return
-            if _shows_raised_limit(catalog, request, decision):
-                _set_newest(self._raised, key, True, MAX_RAISED_KEYS)
+            if shown := _to_raise(catalog, request, decision):
+                _set_newest(self._raised, key, shown, MAX_RAISED_KEYS)
             else:
                 self._raised.pop(key, None)
 
@@ -121,9 +139,16 @@ class KnownKeys:
         decision = replace(decision, limit_name=known.limit_name, limit=known.limit, remaining=known.remaining)
         return deny_blocked(decision) if wait == math.inf else deny_for(decision, wait)
 
-    def is_raised(self, request: Json) -> bool:
-        """Return whether the key had a higher limit than the catalog's in its last decision."""
-        return "limits" not in request and _hash_key(request) in self._raised
+    def with_raised_limits(self, request: Json, rules: Rules) -> Rules:
+        """Return the rules with the limits of the request's key, if that is raised and the mode is "local"."""
+        shown = self._raised.get(_hash_key(request))
+        if shown is None or rules.mode != "local" or "limits" in request:
+            return rules
+
+        limits: list[Limit] = [
+            {**limit, "limit": max(limit["limit"], shown.size_shown(limit))} for limit in rules.limits
+        ]
+        return replace(rules, limits=limits, is_unlimited=shown.limit == MAX_UNITS)
 
 
 def _to_lasting_denial(catalog: Catalog, request: Json, decision: Decision) -> _Denial | None:
@@ -144,15 +169,16 @@ def _to_lasting_denial(catalog: Catalog, request: Json, decision: Decision) -> _
     return denial if is_lasting else None
 
 
+def _to_raise(catalog: Catalog, request: Json, decision: Decision) -> _Raise | None:
+    common = _common_limits(catalog, request, decision)
+    # The remaining amounts of different units cannot be compared.
+    has_units = isinstance(cost_of(request), dict) or any("unit" in limit for limit in common)
+    shown = _Raise(decision.limit_name, decision.limit, decision.remaining if decision.allowed and not has_units else 0)
+    return shown if any(shown.size_shown(limit) > limit["limit"] for limit in common) else None
+
+
 def _common_limits(catalog: Catalog, request: Json, decision: Decision) -> list[Limit]:
     return catalog["limits"].get(decision.policy, {}).get(request.get("plan", NO_PLAN), [])
-
-
-def _shows_raised_limit(catalog: Catalog, request: Json, decision: Decision) -> bool:
-    common = _common_limits(catalog, request, decision)
-    # A limit with a new name replaces all common ones, so it is compared with each.
-    namesakes = [limit for limit in common if limit["name"] == decision.limit_name]
-    return any(decision.limit > limit["limit"] for limit in namesakes or common)
 
 
 def _is_at_least(cost: Cost, other: Cost) -> bool:

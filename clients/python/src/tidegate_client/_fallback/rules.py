@@ -17,6 +17,8 @@ class Rules:
     is_shadow: bool
     limits: list[Limit]
     """Without the soft ones, which deny nothing."""
+    is_unlimited: bool = False
+    """Whether an override exempts the key."""
 
 
 def find_rules(catalog: Catalog | None, request: Json, forced_mode: OnFailure | None) -> Rules:
