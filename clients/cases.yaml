@@ -12,6 +12,14 @@ policies:
       - { key: "banned*", blocked: true }
       - { key: "paying*", plan: pro }
       - { key: "partner*", unlimited: true }
+      - { key: renamed, only: true, limits: [{ name: contract, algorithm: token-bucket, capacity: 6, refill: 1/d }] }
+  tiers:
+    limits:
+      - { name: calls, algorithm: token-bucket, capacity: 3, refill: 1/d }
+      - { name: tokens, algorithm: token-bucket, capacity: 10, refill: 1/d, unit: tokens }
+    overrides:
+      - { key: throttled, limits: [{ name: throttle, algorithm: token-bucket, capacity: 9, refill: 1/d, unit: tokens }] }
+      - { key: wordy, limits: [{ name: tokens, algorithm: token-bucket, capacity: 20, refill: 1/d, unit: tokens }] }
   closed: { <<: *two, onStoreFailure: deny }
   shared: { <<: *two, onStoreFailure: local }
   divided: { <<: *two, onStoreFailure: share, blockFor: 7d }
@@ -653,6 +661,18 @@ cases:
     - { settle: { used: 30 }, expect: { settled: true } }
     - { usage: { policy: local-work }, eventually: true, expect: { limits.0.used: 30, limits.1.remaining: 1000 } }
 
+  the service extends and settles its reservation, even if the fallback holds the same id:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { reserve: { policy: local-work, cost: 800, id: repeated }, expect: { allowed: true, source: fallback } }
+    - service: mend
+    - { reserve: { policy: local-work, cost: 800, id: repeated }, expect: { allowed: true, source: local } }
+    - { extend: {}, expect: { extended: true } }
+    - { sent: { method: extend, having: holds the same id } }
+    - { settle: { used: 10 }, expect: { settled: true } }
+    - { usage: { policy: local-work }, expect: { limits.0.used: 10, limits.0.held: 0 } }
+
   a frozen service opens the circuit, and closes it when it thaws:
     - open: { url: [counted], timeoutMs: 500 }
     - { check: { policy: many }, eventually: true, expect: { source: local } }
@@ -770,7 +790,7 @@ cases:
     - { check: { policy: api }, times: 2, expect: { allowed: true, source: fallback } }
     - { check: { policy: api }, times: 20, expect: { allowed: false, source: fallback } }
 
-  a denial holds in an outage, for the same limits and no smaller cost:
+  a denial holds in an outage, for the same limits and any cost above the remaining units:
     - open: { url: [counted] }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - { check: { policy: api }, expect: { allowed: false, source: local } }
@@ -787,11 +807,26 @@ cases:
     - { check: { policy: api, plan: pro }, expect: { allowed: true } }
     - { check: { policy: api, key: other }, expect: { allowed: true } }
     - { check: { policy: open, cost: 2 }, expect: { allowed: false, source: cache } }
-    - { check: { policy: open }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: open }, expect: { allowed: false, source: cache } }
     - { check: { policy: tokens, cost: { tokens: 60 } }, expect: { allowed: false, source: cache } }
-    - { check: { policy: tokens, cost: { tokens: 5 } }, expect: { allowed: true } }
+    - { check: { policy: tokens, cost: { tokens: 11 } }, expect: { allowed: false, source: cache } }
+    - { check: { policy: tokens, cost: { tokens: 10 } }, expect: { allowed: true } }
     - { check: { requests: [{ policy: dozen }, { policy: api }] }, expect: { allowed: false, source: cache } }
     - { check: { policy: dozen }, expect: { allowed: true, remaining: 11 } }
+
+  an allowed request drops a denial only if it shows room for the denied cost:
+    - open: { url: [counted] }
+    - { check: { policy: api }, times: 3 }
+    - { check: { policy: api, cost: 0 }, expect: { allowed: true } }
+    - { check: { policy: dozen, cost: 8 }, times: 2 }
+    - { check: { policy: dozen, cost: 3 }, expect: { allowed: true, remaining: 1 } }
+    - { check: { policy: api, key: upgraded }, times: 3 }
+    - { check: { policy: api, key: upgraded, plan: pro, cost: 0 }, expect: { allowed: true, remaining: 2 } }
+    - service: cut
+    - { check: { policy: api }, expect: { allowed: false, source: cache } }
+    - { check: { policy: dozen, cost: 2 }, expect: { allowed: false, source: cache, remaining: 1 } }
+    - { check: { policy: dozen }, expect: { allowed: true, source: fallback } }
+    - { check: { policy: api, key: upgraded }, expect: { allowed: true, source: fallback } }
 
   a block holds in an outage, whoever has made it:
     - open: { url: [counted] }
@@ -830,14 +865,18 @@ cases:
     - { check: { policy: api, key: upgraded }, expect: { allowed: true } }
     - { check: { policy: paced }, eventually: true, expect: { allowed: true, source: fallback } }
 
-  local does not hold a key with a higher limit to that of its policy:
+  local counts a key with a higher limit against that limit:
     - open: { url: [counted] }
     - { check: { policy: guarded, key: paying }, expect: { limit: 4 } }
     - { check: { policy: guarded, key: partner }, expect: { allowed: true } }
     - { check: { policy: guarded, key: paying-too-much }, times: 5 }
     - { check: { policy: guarded }, expect: { limit: 2 } }
+    - { check: { policy: tiers, key: wordy, cost: { tokens: 19 } }, expect: { limit: 20 } }
     - service: cut
-    - { check: { policy: guarded, key: paying }, times: 3, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: guarded, key: paying }, times: 3, expect: { allowed: true, source: fallback, limit: 4 } }
+    - { reserve: { policy: tiers, key: wordy, cost: { tokens: 20 } }, expect: { allowed: true, source: fallback } }
+    - { settle: { used: { tokens: 15 } }, expect: { settled: true } }
+    - { check: { policy: tiers, key: wordy, cost: { tokens: 6 } }, expect: { allowed: false, limit: 20, remaining: 5 } }
     - { check: { policy: guarded, key: partner, cost: 50 }, expect: { allowed: true, source: fail-open } }
     - { check: { policy: guarded, key: paying-too-much }, expect: { allowed: false, source: cache } }
     - { check: { policy: guarded }, expect: { allowed: true, source: fallback } }
@@ -845,6 +884,18 @@ cases:
     - { check: { policy: jobs }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: true } }
     - { check: { policy: jobs }, expect: { allowed: true } }
+    - { check: { policy: guarded, key: paying }, expect: { allowed: false, source: fallback, limit: 4 } }
+    - { refund: { policy: guarded, key: paying }, expect: { limit: 4, remaining: 1 } }
+
+  a limit with a new name switches no other limit off:
+    - open: { url: [counted] }
+    - { check: { policy: tiers, key: throttled, cost: { tokens: 5 } }, expect: { limitName: throttle, remaining: 4 } }
+    - { check: { policy: guarded, key: renamed }, expect: { limitName: contract, remaining: 5 } }
+    - service: cut
+    - { check: { policy: tiers, key: throttled }, times: 3, expect: { allowed: true, source: fallback } }
+    - { check: { policy: tiers, key: throttled }, expect: { allowed: false, limit: 3 } }
+    - { check: { policy: guarded, key: renamed }, times: 5, expect: { allowed: true, source: fallback } }
+    - { check: { policy: guarded, key: renamed }, expect: { allowed: false, limit: 5 } }
 
   the options replace the answer of a policy, and divide its limit:
     - open: { url: [counted], onServiceFailure: share, expectedClients: 2 }

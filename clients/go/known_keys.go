@@ -32,7 +32,22 @@ type knownKeys struct {
 	denials recent.Map[uint64, knownDenial]
 	// These keys had a higher limit than the catalog's, from an override or a grant. Counting them by the catalog would
 	// deny a customer within its own limit.
-	raised recent.Map[uint64, struct{}]
+	raised recent.Map[uint64, raise]
+}
+
+// A raise has the numbers of a key's last decision.
+type raise struct {
+	limitName        string
+	limit, remaining int64 // remaining is 0 if it shows nothing about the other limits
+}
+
+// sizeShown returns the least size that a limit has for the key. An allowed decision describes the limit with the
+// fewest remaining units, so each other limit has at least as many.
+func (r raise) sizeShown(l limit.Spec) int64 {
+	if l.Name == r.limitName {
+		return r.limit
+	}
+	return r.remaining
 }
 
 type knownDenial struct {
@@ -42,11 +57,17 @@ type knownDenial struct {
 	wait             time.Duration // Never if the key is blocked for good
 
 	cost           Cost
+	unit           string // of the limit that has denied, as far as the catalog shows it
 	choice         uint64
 	catalogVersion string
 }
 
 func (d knownDenial) isBlock() bool { return d.limit == 0 && d.limitName == blockedName }
+
+// coversCost reports whether a cost is more than remains, or no less than the denied one.
+func (d knownDenial) coversCost(cost Cost) bool {
+	return amountOf(cost, d.unit) > d.remaining || isAtLeast(cost, d.cost)
+}
 
 func (d knownDenial) waitLeft() time.Duration {
 	if d.wait == Never {
@@ -83,7 +104,7 @@ func (k *knownKeys) observe(policies *catalog, requests []Request, whole *Decisi
 
 func (k *knownKeys) observeDenialLocked(policies *catalog, request Request, decision *Decision) {
 	if decision.Allowed {
-		k.denials.Delete(k.hashKey(request))
+		k.dropIfRefutedLocked(request, decision)
 		return
 	}
 
@@ -93,9 +114,14 @@ func (k *knownKeys) observeDenialLocked(policies *catalog, request Request, deci
 		remaining:      decision.Remaining,
 		since:          time.Now(),
 		wait:           decision.RetryAfter,
-		cost:           request.Cost,
+		cost:           cloneCost(request.Cost),
 		choice:         k.hashChoice(request),
 		catalogVersion: policies.Version,
+	}
+	for _, l := range policies.Limits[decision.Policy][request.Plan] {
+		if l.Name == decision.LimitName {
+			denial.unit = l.Unit
+		}
 	}
 	// Held units may come back at any time, and a cost above the limit shows nothing about the key's count.
 	if denial.isBlock() || (!decision.OnlyHeld && denial.wait != Never) {
@@ -103,19 +129,40 @@ func (k *knownKeys) observeDenialLocked(policies *catalog, request Request, deci
 	}
 }
 
+// dropIfRefutedLocked receives an allowed decision. That ends a block, but another denial only if it shows room for the
+// denied cost.
+func (k *knownKeys) dropIfRefutedLocked(request Request, decision *Decision) {
+	key := k.hashKey(request)
+	known, ok := k.denials.Get(key)
+	if !ok {
+		return
+	}
+
+	room := max(amountOf(request.Cost, known.unit), decision.Remaining)
+	if known.isBlock() || room >= amountOf(known.cost, known.unit) {
+		k.denials.Delete(key)
+		return
+	}
+	known.remaining = decision.Remaining
+	k.denials.Set(key, known)
+}
+
 func (k *knownKeys) observeLimitLocked(policies *catalog, request Request, decision *Decision) {
 	if request.Limits != nil {
 		return
 	}
 
-	// A limit with a new name replaces all common ones, so it is compared with each.
+	// The remaining amounts of different units cannot be compared.
 	common := policies.Limits[decision.Policy][request.Plan]
-	if i := slices.IndexFunc(common, func(l limit.Spec) bool { return l.Name == decision.LimitName }); i >= 0 {
-		common = common[i : i+1]
-	}
+	_, isByUnit := request.Cost.(ByUnit)
+	hasUnits := isByUnit || slices.ContainsFunc(common, func(l limit.Spec) bool { return l.Unit != noUnit })
 
-	if slices.ContainsFunc(common, func(l limit.Spec) bool { return decision.Limit > l.Limit }) {
-		k.raised.Set(k.hashKey(request), struct{}{})
+	shown := raise{limitName: decision.LimitName, limit: decision.Limit}
+	if decision.Allowed && !hasUnits {
+		shown.remaining = decision.Remaining
+	}
+	if slices.ContainsFunc(common, func(l limit.Spec) bool { return shown.sizeShown(l) > l.Limit }) {
+		k.raised.Set(k.hashKey(request), shown)
 	} else {
 		k.raised.Delete(k.hashKey(request))
 	}
@@ -153,7 +200,7 @@ func (k *knownKeys) dropUnlessBlocked(request Request) {
 }
 
 // findDenial returns the denial that still holds for a request. A block covers every request of its key. Another
-// denial needs the same limits, and no smaller cost.
+// denial needs the same limits, and a cost that it covers.
 func (k *knownKeys) findDenial(policies *catalog, request Request) (_ Decision, holds bool) {
 	k.mu.Lock()
 	known, ok := k.denials.Get(k.hashKey(request))
@@ -164,7 +211,7 @@ func (k *knownKeys) findDenial(policies *catalog, request Request) (_ Decision, 
 		return Decision{}, false
 	}
 	hasSameLimits := known.catalogVersion == policies.Version && known.choice == k.hashChoice(request)
-	if !known.isBlock() && !(hasSameLimits && isAtLeast(request.Cost, known.cost)) {
+	if !known.isBlock() && !(hasSameLimits && known.coversCost(request.Cost)) {
 		return Decision{}, false
 	}
 
@@ -176,12 +223,21 @@ func (k *knownKeys) findDenial(policies *catalog, request Request) (_ Decision, 
 	return decision, true
 }
 
-// isRaised reports whether the key had a higher limit than the catalog's in its last decision.
-func (k *knownKeys) isRaised(request Request) bool {
+// withRaisedLimits returns the rules with the limits of the request's key, if that is raised and the mode is Local.
+func (k *knownKeys) withRaisedLimits(request Request, r rules) rules {
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	_, ok := k.raised.Get(k.hashKey(request))
-	return ok && request.Limits == nil
+	shown, ok := k.raised.Get(k.hashKey(request))
+	k.mu.Unlock()
+	if !ok || r.mode != Local || request.Limits != nil {
+		return r
+	}
+
+	r.isUnlimited = shown.limit == maxUnits
+	r.limits = slices.Clone(r.limits)
+	for i, l := range r.limits {
+		r.limits[i].Limit = max(l.Limit, shown.sizeShown(l))
+	}
+	return r
 }
 
 func (k *knownKeys) hashKey(request Request) uint64 {
