@@ -37,8 +37,8 @@ export class BacklogSender implements Sender {
     this.#context = context;
   }
 
-  serverOf({ policy, key }: Part): ReturnType<Sender["serverOf"]> {
-    const circuit = this.#context.circuits.route(policy, key);
+  serverOf(part: Part): ReturnType<Sender["serverOf"]> {
+    const circuit = this.#context.circuits.find(part);
     if (circuit.isUnreachable) return "down";
     if (circuit.channel.queue.isFull) return "busy";
     return circuit.isOpen ? "slow" : "up";

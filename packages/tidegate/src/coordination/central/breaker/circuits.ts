@@ -43,6 +43,11 @@ export class Circuits {
     return this.route(policy, key, timeoutMs);
   }
 
+  /** Like route(), but counts as no traffic. So the probes can rest, and a finished script can exit. */
+  find({ policy, key }: Part): Circuit {
+    return this.#lookUp(policy, key, policy.timeoutMs);
+  }
+
   /** Call it before a ping. If this process cannot finish a probe, real calls must try its open circuits. */
   beginDueTrials(): void {
     for (const circuit of this.#all) circuit.beginTrialIfDue();
