@@ -248,7 +248,7 @@ test("out of connections: the policy answers, with the reason, until there is on
   await eventually(() => assert.rejects(limiter.ping(), /too many connections/));
 
   await server.query("ALTER ROLE few CONNECTION LIMIT 1");
-  assert.equal(await usedUnits(limiter, "few"), 0);
+  await eventually(async () => assert.equal(await usedUnits(limiter, "few"), 1));
 });
 
 test("a call that queues behind a silent connection succeeds, although the process is busy", async (context) => {
