@@ -99,7 +99,7 @@ test("while Redis is down, a warning is on top and a rejected form can be sent a
   const page = await openDashboard(t, node, "key?policy=api&key=spent");
   await see(page, "earlier denial");
   await visit(page, "key?policy=api&key=a");
-  await see(page, "counts are unknown");
+  await see(page, "Counted by this node alone");
   await see(
     page.getByRole("alert"),
     /^Redis is down since .*: api is counted by each node alone\.$/,
@@ -151,7 +151,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
 
   await redis.stop();
   const alert = page.getByRole("alert");
-  await see(alert, "api is counted by each node alone; login denies all requests.");
+  await see(alert, "login denies all requests; api is counted by each node alone.");
   await see(alert, /^Cause: /);
   await see(page, "on 1 of 2 nodes");
   await see(page.locator(".tiles"), "+ unknown");

@@ -38,7 +38,7 @@ function withoutPods(code: string): string {
   const callThatWaits = /(rollout status|port-forward|--watch).*/g;
 
   const calls = joinedLines.match(callUpToRedirect) ?? [];
-  return calls.join("\n").replace(callThatWaits, "$& --help");
+  return calls.join("\n").replace(callThatWaits, "$& --help").replaceAll(" exec ", " exec --help ");
 }
 
 /** Starts an API server, and gives `work` a function that runs shell commands against it. */
