@@ -57,7 +57,7 @@ export class RaisedKeys {
   }
 }
 
-/** An allowed decision describes the limit with the fewest remaining units, so each other limit has at least as many. */
+/** An allowed decision describes the limit with the fewest remaining units, so each other has at least as many. */
 function sizeShown({ limitName, limit, remaining }: Raise, name: string): number {
   return name === limitName ? limit : remaining;
 }
