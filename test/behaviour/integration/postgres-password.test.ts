@@ -14,9 +14,8 @@ const ASK_FOR_PASSWORD = Buffer.from([82, 0, 0, 0, 8, 0, 0, 0, 3]);
 test("a password that cannot be fetched is an outage, although fetch throws a TypeError", async (t) => {
   const server = createServer((socket) => {
     socket.on("error", () => {}).once("data", () => socket.write(ASK_FOR_PASSWORD));
-    t.onTestFinished(() => {
-      socket.destroy();
-    });
+    // The limiter may still connect while it closes, so this socket must not need a hook of the test.
+    socket.unref();
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.onTestFinished(() => {
