@@ -8,21 +8,15 @@ import { pathsIn } from "./database-paths.ts";
 
 /**
  * If `folder` has no data, renames an unused folder of another port to it. Returns that folder's earlier path.
- * @param options.isStandalone true without peers. Such a node has no other source of counts, so it must not guess.
- * @throws Error with the reason if a standalone node would start without data that may be its own.
+ * @throws Error with the reason if the node would start without data that may be its own.
  */
-export function adoptFolder(
-  folder: string,
-  siblings: readonly string[],
-  { isStandalone }: { isStandalone: boolean },
-): string | undefined {
+export function adoptFolder(folder: string, siblings: readonly string[]): string | undefined {
   if (hasData(folder)) return undefined;
 
   const candidates = siblings.filter((sibling) => pathsIn(sibling).length > 0);
   if (candidates.length === 0) return undefined;
 
-  const earlier = isStandalone ? requireOnlyUnused(folder, candidates) : candidates.find(isUnused);
-  if (earlier === undefined) return undefined;
+  const earlier = requireOnlyUnused(folder, candidates);
 
   // A start that could not open its ports leaves a folder with only locks.
   rmSync(folder, { recursive: true, force: true });
