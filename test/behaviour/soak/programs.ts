@@ -37,6 +37,8 @@ export const SERVICE: Program = {
     const { frontends, close } = openFrontends({ addresses }, TOKEN);
 
     const client = createClient({
+      // The service never gets the units that a client counts by itself, so the audit could not find them.
+      onServiceFailure: "allow",
       url: `http://127.0.0.1:${httpPort}`,
       token: TOKEN,
       timeout: "10s",
