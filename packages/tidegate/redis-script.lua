@@ -41,10 +41,11 @@ for position = 1, #values do
         local replyLength2 = length
         local mode_isTaking = cost > 0
         repeat
+          local cost2 = cost < 0 and -1 - cost or cost
           local header = policies[policyAt + 1]
-          local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds = false, true, header, 0, now, #header + 1, false
+          local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_valueWithLedger, result_sections = false, true, header, 0, now, #header + 1, false, nil, nil
           if key_value and find(key_value, header, 1, true) ~= 1 then result_isDeferred = true end
-          local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond = policyAt + 2, policyAt + policies[policyAt] - 1, nil, nil
+          local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond, cursor_trailerAt, cursor_sectionAt = policyAt + 2, policyAt + policies[policyAt] - 1, nil, nil, nil, nil
           while cursor_limitAt < cursor_lastItemAt and not result_isDeferred do
             repeat
               local limitAt = cursor_limitAt
@@ -87,12 +88,12 @@ for position = 1, #values do
                 until true
                 local waitUs
                 repeat
-                  local spare, untilFullUs = capacity - cost, state_1 - now
+                  local spare, untilFullUs = capacity - cost2, state_1 - now
                   if spare < 0 then
                     waitUs = 2 ^ 1024
                     break
                   end
-                  if untilFullUs < spare * unitUs or cost == 0 then
+                  if untilFullUs < spare * unitUs or cost2 == 0 then
                     waitUs = 0
                     break
                   end
@@ -107,9 +108,9 @@ for position = 1, #values do
                 elseif mode_isTaking then
                   do
                     if state_1 < now then state_1, state_2 = now, 0 end
-                    local allTicks = cost * unitTicks + state_2 % rate
+                    local allTicks = cost2 * unitTicks + state_2 % rate
                     local ticks = allTicks % rate
-                    state_1 = state_1 + cost * unitUs + (allTicks - ticks) / rate
+                    state_1 = state_1 + cost2 * unitUs + (allTicks - ticks) / rate
                     state_2 = capacity * rate + ticks
                   end
                 end
@@ -137,7 +138,9 @@ for position = 1, #values do
                 local capacity = policies[limitAt + 1]
                 local windowUs = policies[limitAt + 2]
                 cursor_limitAt = limitAt + 3
-                local state_1, state_2, state_3 = 0, 0, 0
+                local state_1, state_2, state_3, state_total, state_older, state_spanBytes, state_first, state_last, state_units, state_steps, state_expired = 0, 0, 0
+                state_total, state_older, state_spanBytes = 0, '', 18
+                state_first, state_last, state_units, state_steps = 0, 0, 0, 0
                 if key_value then
                   if not (#key_value >= result_offset + 23) then
                     result_isDeferred = true
@@ -149,14 +152,38 @@ for position = 1, #values do
                     result_isDeferred = true
                     break
                   end
-                  local oldEnd
-                  repeat
-                    if state_2 > 0 then
-                      oldEnd = state_1 + 2 * windowUs
-                      break
+                  do
+                    if not cursor_trailerAt then
+                      local trailerAt = #key_value + 1
+                      if #key_value > 45 then
+                        local bytes, lastByte = unpackNumbers('<HB', key_value, trailerAt - 3)
+                        if lastByte == 255 and bytes < #key_value then trailerAt = trailerAt - bytes end
+                      end
+                      cursor_trailerAt, cursor_sectionAt = trailerAt, trailerAt
                     end
-                    oldEnd = state_3 > 0 and state_1 + windowUs or 0
-                  until true
+                    local nextAt
+                    repeat
+                      local olderAt = cursor_sectionAt + 45
+                      if olderAt > #key_value then
+                        nextAt = nil
+                        break
+                      end
+                      local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', key_value, cursor_sectionAt)
+                      local nextAt2 = olderAt + olderBytes
+                      local isWhole = nextAt2 <= #key_value and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
+                      local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
+                      if checksum ~= -1 - state_1 - state_2 - state_3 or not (isWhole and hasValidNumbers) then
+                        nextAt = nil
+                        break
+                      end
+                      state_total, state_first, state_last, state_units, state_steps = total, first, last, units, steps
+                      state_older, state_spanBytes = olderBytes > 0 and string.sub(key_value, olderAt, nextAt2 - 1) or '', spanBytes
+                      nextAt = nextAt2
+                    until true
+                    cursor_sectionAt, result_isDeferred = nextAt, not nextAt
+                  end
+                  if result_isDeferred then break end
+                  local oldEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
                   if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
                 end
                 do
@@ -165,61 +192,222 @@ for position = 1, #values do
                     state_3 = passedUs < 2 * windowUs and state_2 or 0
                     state_2 = 0
                     state_1 = now - now % windowUs
-                  elseif passedUs < 0 then
-                    local isEmpty = state_2 == 0 and state_3 == 0
-                    if isEmpty or -passedUs > windowUs then state_1 = now - now % windowUs end
-                  end
+                  elseif -passedUs > windowUs then state_1 = now - now % windowUs end
                 end
+                if state_last - now > windowUs then
+                  local time2 = now
+                  local steps = state_total or math.floor(state_total / 1 + 0.5)
+                  local steps2 = steps > 65535 and 65535 or steps
+                  local all_units = state_total
+                  state_total, state_older, state_spanBytes = 0, '', 18
+                  state_first, state_last, state_units, state_steps = 0, 0, 0, 0
+                  state_total = state_total - state_units + all_units
+                  state_first, state_last, state_units, state_steps = time2, time2, all_units, steps2
+                end
+                repeat
+                  state_expired = 0
+                  if state_last <= now - windowUs then
+                    state_total, state_older, state_spanBytes = 0, '', 18
+                    state_first, state_last, state_units, state_steps = 0, 0, 0, 0
+                    break
+                  end
+                  local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
+                  repeat
+                    do
+                      local offset = 0 * state_spanBytes + 1
+                      if offset > #state_older then
+                        oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
+                      else
+                        local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                        oldest_first, oldest_last, oldest_units, oldest_steps = first, first + lengthUs, units, steps
+                      end
+                    end
+                    local hasExpired = oldest_last <= now - windowUs
+                    if hasExpired then state_total, state_older = state_total - oldest_units, string.sub(state_older, state_spanBytes + 1) end
+                  until not hasExpired
+                  local time2 = now - windowUs
+                  local count
+                  repeat
+                    if time2 >= oldest_last then
+                      count = oldest_steps
+                      break
+                    elseif time2 < oldest_first then
+                      count = 0
+                      break
+                    end
+                    local count2 = oldest_steps - math.ceil((oldest_last - time2) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
+                    count = count2 > 0 and count2 or 0
+                  until true
+                  local units = count == 0 and 0 or count == oldest_steps and oldest_units or math.floor(oldest_units * count / oldest_steps)
+                  state_expired = units
+                until true
                 local waitUs
                 repeat
-                  if cost > capacity then
+                  if cost2 > capacity then
                     waitUs = 2 ^ 1024
                     break
                   end
-                  if cost == 0 then
+                  if cost2 == 0 or state_total - state_expired + cost2 <= capacity then
                     waitUs = 0
                     break
                   end
-                  local windowEnd, previous = state_1 + windowUs, state_3
-                  local spare = capacity - cost - state_2
-                  if spare < 0 then
-                    windowEnd, previous, spare = windowEnd + windowUs, state_2, capacity - cost
-                  elseif previous <= spare or previous * (windowEnd - now) / windowUs <= spare then
-                    waitUs = 0
-                    break
+                  local leaving = state_total + cost2 - capacity
+                  local span_first, span_last, span_units, span_steps = 0, 0, 0, 0
+                  for index2 = 1, state_total > 0 and #state_older / state_spanBytes + 1 or 0 do
+                    leaving = leaving - span_units
+                    do
+                      local offset = (index2 - 1) * state_spanBytes + 1
+                      if offset > #state_older then
+                        span_first, span_last, span_units, span_steps = state_first, state_last, state_units, state_steps
+                      else
+                        local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                        span_first, span_last, span_units, span_steps = first, first + lengthUs, units, steps
+                      end
+                    end
+                    if leaving <= span_units then break end
                   end
-                  local leftUs = math.floor(spare / previous * windowUs)
-                  while previous * leftUs / windowUs > spare do
-                    leftUs = leftUs - 1
-                  end
-                  while previous * (leftUs + 1) / windowUs <= spare do
-                    leftUs = leftUs + 1
-                  end
-                  waitUs = windowEnd - leftUs - now
+                  local time2
+                  repeat
+                    if leaving == 1 and span_steps > 1 then
+                      time2 = span_first
+                      break
+                    end
+                    local step = math.min(math.ceil(leaving * span_steps / span_units), span_steps)
+                    local reachedUnits = step == 0 and 0 or step == span_steps and span_units or math.floor(span_units * step / span_steps)
+                    if reachedUnits < leaving then step = step + 1 end
+                    local time3 = span_last - math.floor((span_steps - step) * (span_last - span_first) / (span_steps > 1 and span_steps - 1 or 1))
+                    local reachedSteps
+                    repeat
+                      if time3 >= span_last then
+                        reachedSteps = span_steps
+                        break
+                      elseif time3 < span_first then
+                        reachedSteps = 0
+                        break
+                      end
+                      local count = span_steps - math.ceil((span_last - time3) * (span_steps > 1 and span_steps - 1 or 1) / (span_last - span_first))
+                      reachedSteps = count > 0 and count or 0
+                    until true
+                    time2 = reachedSteps < step and time3 + 1 or time3
+                  until true
+                  waitUs = time2 - (now - windowUs) > 1 and time2 - (now - windowUs) or 1
                 until true
                 if waitUs > 0 then
                   result_isAllowed = false
-                elseif mode_isTaking then state_2 = state_2 + cost end
-                local newEnd
-                repeat
-                  if state_2 > 0 then
-                    newEnd = state_1 + 2 * windowUs
-                    break
-                  end
-                  newEnd = state_3 > 0 and state_1 + windowUs or 0
-                until true
-                if newEnd > result_newEnd then result_newEnd = newEnd end
-                repeat
+                elseif mode_isTaking then
                   do
-                    local item = 2 * (state_1 - now)
-                    length = length + 1
-                    items[length] = item
+                    local time2 = now > state_last and now or state_last
+                    if time2 >= state_1 then
+                      state_2 = state_2 + cost2 < 0 and 0 or state_2 + cost2 > 4000000000000000 and 4000000000000000 or state_2 + cost2
+                    else
+                      state_3 = state_3 + cost2 < 0 and 0 or state_3 + cost2 > 4000000000000000 and 4000000000000000 or state_3 + cost2
+                    end
+                    local newest_first, newest_last, newest_units, newest_steps = state_first, state_last, state_units, state_steps
+                    local first = time2 < newest_first and time2 or newest_first
+                    local last = time2 > newest_last and time2 or newest_last
+                    local isExact = capacity <= 20 and state_total < 20
+                    local isWithin = first == newest_first and last == newest_last
+                    local canJoin = newest_units > 0 and (isWithin or not isExact and 20 * (last - first) < windowUs)
+                    if canJoin then
+                      local units = newest_units + cost2
+                      local steps = cost2 == 1 and units or math.floor(units / cost2 + 0.5)
+                      local steps2 = steps > 65535 and 65535 or steps
+                      newest_first, newest_last, newest_units, newest_steps = first, last, newest_units + cost2, steps2
+                    end
+                    if canJoin then
+                      state_total = state_total - state_units + newest_units
+                      state_first, state_last, state_units, state_steps = newest_first, newest_last, newest_units, newest_steps
+                    else
+                      local steps = cost2 or math.floor(cost2 / 1 + 0.5)
+                      local steps2 = steps > 65535 and 65535 or steps
+                      repeat
+                        if state_units == 0 then break end
+                        local lengthUs = state_last - state_first
+                        if state_spanBytes == 18 and (lengthUs >= 2 ^ 32 or state_units >= 2 ^ 32) then
+                          do
+                            local wide = ''
+                            for offset = 1, #state_older, 18 do
+                              local first2, lengthUs2, units, steps3 = unpackNumbers('<dI4I4H', state_older, offset)
+                              wide = wide .. pack('<dddH', first2, lengthUs2, units, steps3)
+                            end
+                            state_older, state_spanBytes = wide, 26
+                          end
+                        end
+                        state_older = state_older .. pack(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_first, lengthUs, state_units, state_steps)
+                        state_units = 0
+                      until true
+                      state_total = state_total - state_units + cost2
+                      state_first, state_last, state_units, state_steps = time2, time2, cost2, steps2
+                    end
                   end
-                  length = length + 1
-                  items[length] = state_2
-                  length = length + 1
-                  items[length] = state_3
-                until true
+                end
+                local newEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
+                if newEnd > result_newEnd then result_newEnd = newEnd end
+                do
+                  do
+                    local last, units, first
+                    repeat
+                      if state_total == 0 then
+                        last, units, first = 0, 0, 0
+                        break
+                      end
+                      local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
+                      do
+                        local offset = 0 * state_spanBytes + 1
+                        if offset > #state_older then
+                          oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
+                        else
+                          local first2, lengthUs, units2, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                          oldest_first, oldest_last, oldest_units, oldest_steps = first2, first2 + lengthUs, units2, steps
+                        end
+                      end
+                      local first2
+                      repeat
+                        local units2 = state_expired + 1
+                        if units2 == 1 and oldest_steps > 1 then
+                          first2 = oldest_first
+                          break
+                        end
+                        local step = math.min(math.ceil(units2 * oldest_steps / oldest_units), oldest_steps)
+                        local reachedUnits = step == 0 and 0 or step == oldest_steps and oldest_units or math.floor(oldest_units * step / oldest_steps)
+                        if reachedUnits < units2 then step = step + 1 end
+                        local time2 = oldest_last - math.floor((oldest_steps - step) * (oldest_last - oldest_first) / (oldest_steps > 1 and oldest_steps - 1 or 1))
+                        local reachedSteps
+                        repeat
+                          if time2 >= oldest_last then
+                            reachedSteps = oldest_steps
+                            break
+                          elseif time2 < oldest_first then
+                            reachedSteps = 0
+                            break
+                          end
+                          local count = oldest_steps - math.ceil((oldest_last - time2) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
+                          reachedSteps = count > 0 and count or 0
+                        until true
+                        first2 = reachedSteps < step and time2 + 1 or time2
+                      until true
+                      last, units, first = state_last, state_total - state_expired, first2
+                    until true
+                    do
+                      local item = 2 * (last - now) or last
+                      length = length + 1
+                      items[length] = item
+                    end
+                    length = length + 1
+                    items[length] = units
+                    length = length + 1
+                    items[length] = first
+                    do
+                      local item = waitUs == 2 ^ 1024 and -1 or waitUs
+                      length = length + 1
+                      items[length] = item
+                    end
+                  end
+                  local checksum, olderBytes = -1 - state_1 - state_2 - state_3, #state_older
+                  local head = pack('<dddddHBH', checksum, state_total, state_first, state_last, state_units, state_steps, state_spanBytes, olderBytes)
+                  local section = head .. state_older
+                  result_sections = result_sections and result_sections .. section or section
+                end
                 if cursor_pendingFirst then
                   result_value = pack('<c0ddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3)
                   cursor_pendingFirst = nil
@@ -251,11 +439,11 @@ for position = 1, #values do
                 if state_2 == 0 or state_1 - now > windowUs then state_1 = now - now % limit_gridUs end
                 local waitUs
                 repeat
-                  if cost > capacity then
+                  if cost2 > capacity then
                     waitUs = 2 ^ 1024
                     break
                   end
-                  if cost == 0 or state_2 + cost <= capacity then
+                  if cost2 == 0 or state_2 + cost2 <= capacity then
                     waitUs = 0
                     break
                   end
@@ -263,7 +451,7 @@ for position = 1, #values do
                 until true
                 if waitUs > 0 then
                   result_isAllowed = false
-                elseif mode_isTaking then state_2 = state_2 + cost end
+                elseif mode_isTaking then state_2 = state_2 + cost2 end
                 local newEnd = state_2 > 0 and state_1 + windowUs or 0
                 if newEnd > result_newEnd then result_newEnd = newEnd end
                 repeat
@@ -332,12 +520,12 @@ for position = 1, #values do
                 end
                 local waitUs
                 repeat
-                  if cost > capacity then
+                  if cost2 > capacity then
                     waitUs = 2 ^ 1024
                     break
                   end
-                  local missing = state_2 + cost - capacity
-                  if cost == 0 or missing <= 0 then
+                  local missing = state_2 + cost2 - capacity
+                  if cost2 == 0 or missing <= 0 then
                     waitUs = 0
                     break
                   end
@@ -349,7 +537,7 @@ for position = 1, #values do
                 until true
                 if waitUs > 0 then
                   result_isAllowed = false
-                elseif mode_isTaking then state_2 = state_2 + cost end
+                elseif mode_isTaking then state_2 = state_2 + cost2 end
                 local newEnd
                 repeat
                   local allReturnAt = state_6
@@ -397,18 +585,26 @@ for position = 1, #values do
               end
             until true
           end
-          if key_value and #key_value >= result_offset and not result_isDeferred then
+          if key_value and (cursor_trailerAt or #key_value + 1) > result_offset and not result_isDeferred then
             repeat
-              local ledgerEnd = #key_value >= result_offset + 23 and (#key_value - result_offset + 1) % 8 == 0 and unpackNumbers('<d', key_value, result_offset)
+              local oldValue = cursor_trailerAt and string.sub(key_value, 1, cursor_trailerAt - 1) or key_value
+              result_valueWithLedger = oldValue
+              local ledgerEnd = #oldValue >= result_offset + 23 and (#oldValue - result_offset + 1) % 8 == 0 and unpackNumbers('<d', oldValue, result_offset)
               if not (ledgerEnd and (ledgerEnd >= 0 and ledgerEnd < 2 ^ 53)) then
                 result_isDeferred = true
                 break
               end
-              result_value = result_value .. string.sub(key_value, result_offset)
-              result_mayHaveHolds = ledgerEnd > now and #key_value >= result_offset + 24
+              result_value = result_value .. string.sub(oldValue, result_offset)
+              result_mayHaveHolds = ledgerEnd > now and #oldValue >= result_offset + 24
               result_oldEnd = ledgerEnd > result_oldEnd and ledgerEnd or result_oldEnd
               result_newEnd = ledgerEnd > result_newEnd and ledgerEnd or result_newEnd
             until true
+          end
+          if result_sections and not result_isDeferred then
+            local padding = result_valueWithLedger and string.rep('\000', -(#result_sections + 3) % 8) or ''
+            local footer = pack('<HB', #result_sections + #padding + 3, 255)
+            local value = result_value .. result_sections .. padding .. footer
+            result_value = value
           end
           local needsSecondAttempt = false
           if result_isDeferred or result_mayHaveHolds and (not result_isAllowed or cost < 0 or policies[policyAt + policies[policyAt] - 1] == 'watch') then
@@ -479,11 +675,12 @@ while policyAtByKey2 and list[commandAt] == 'T' do
       items[length] = item
     end
     local position = list[partAt]
-    local part_cost, part_policyAt, part_oldValue, part_answerAt = list[partAt + 1], policyAtByKey2[position], values[position], length
+    local part_cost, part_policyAt, part_answerAt = list[partAt + 1], policyAtByKey2[position], length
+    local oldValue = values[position]
     local header = policies[part_policyAt + 1]
-    local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_periodStart = false, true, header, 0, now, #header + 1, false, 0
-    if part_oldValue and find(part_oldValue, header, 1, true) ~= 1 then result_isDeferred = true end
-    local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond = part_policyAt + 2, part_policyAt + policies[part_policyAt] - 1, nil, nil
+    local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_periodStart, result_valueWithLedger, result_sections = false, true, header, 0, now, #header + 1, false, 0, nil, nil
+    if oldValue and find(oldValue, header, 1, true) ~= 1 then result_isDeferred = true end
+    local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond, cursor_trailerAt, cursor_sectionAt = part_policyAt + 2, part_policyAt + policies[part_policyAt] - 1, nil, nil, nil, nil
     while cursor_limitAt < cursor_lastItemAt and not result_isDeferred do
       repeat
         local limitAt = cursor_limitAt
@@ -501,12 +698,12 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           end
           cursor_limitAt = limitAt + 4
           local state_1, state_2 = 0, 0
-          if part_oldValue then
-            if not (#part_oldValue >= result_offset + 15) then
+          if oldValue then
+            if not (#oldValue >= result_offset + 15) then
               result_isDeferred = true
               break
             end
-            state_1, state_2 = unpackNumbers('<dd', part_oldValue, result_offset)
+            state_1, state_2 = unpackNumbers('<dd', oldValue, result_offset)
             result_offset = result_offset + 16
             if not (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53)) then
               result_isDeferred = true
@@ -572,26 +769,52 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           local capacity = policies[limitAt + 1]
           local windowUs = policies[limitAt + 2]
           cursor_limitAt = limitAt + 3
-          local state_1, state_2, state_3 = 0, 0, 0
-          if part_oldValue then
-            if not (#part_oldValue >= result_offset + 23) then
+          local state_1, state_2, state_3, state_total, state_older, state_spanBytes, state_first, state_last, state_units, state_steps, state_expired = 0, 0, 0
+          state_total, state_older, state_spanBytes = 0, '', 18
+          state_first, state_last, state_units, state_steps = 0, 0, 0, 0
+          if oldValue then
+            if not (#oldValue >= result_offset + 23) then
               result_isDeferred = true
               break
             end
-            state_1, state_2, state_3 = unpackNumbers('<ddd', part_oldValue, result_offset)
+            state_1, state_2, state_3 = unpackNumbers('<ddd', oldValue, result_offset)
             result_offset = result_offset + 24
             if not (state_3 >= 0 and state_3 < 2 ^ 53 and (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53))) then
               result_isDeferred = true
               break
             end
-            local oldEnd
-            repeat
-              if state_2 > 0 then
-                oldEnd = state_1 + 2 * windowUs
-                break
+            do
+              if not cursor_trailerAt then
+                local trailerAt = #oldValue + 1
+                if #oldValue > 45 then
+                  local bytes, lastByte = unpackNumbers('<HB', oldValue, trailerAt - 3)
+                  if lastByte == 255 and bytes < #oldValue then trailerAt = trailerAt - bytes end
+                end
+                cursor_trailerAt, cursor_sectionAt = trailerAt, trailerAt
               end
-              oldEnd = state_3 > 0 and state_1 + windowUs or 0
-            until true
+              local nextAt
+              repeat
+                local olderAt = cursor_sectionAt + 45
+                if olderAt > #oldValue then
+                  nextAt = nil
+                  break
+                end
+                local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', oldValue, cursor_sectionAt)
+                local nextAt2 = olderAt + olderBytes
+                local isWhole = nextAt2 <= #oldValue and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
+                local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
+                if checksum ~= -1 - state_1 - state_2 - state_3 or not (isWhole and hasValidNumbers) then
+                  nextAt = nil
+                  break
+                end
+                state_total, state_first, state_last, state_units, state_steps = total, first, last, units, steps
+                state_older, state_spanBytes = olderBytes > 0 and string.sub(oldValue, olderAt, nextAt2 - 1) or '', spanBytes
+                nextAt = nextAt2
+              until true
+              cursor_sectionAt, result_isDeferred = nextAt, not nextAt
+            end
+            if result_isDeferred then break end
+            local oldEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
             if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
           end
           do
@@ -600,60 +823,214 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               state_3 = passedUs < 2 * windowUs and state_2 or 0
               state_2 = 0
               state_1 = now - now % windowUs
-            elseif passedUs < 0 then
-              local isEmpty = state_2 == 0 and state_3 == 0
-              if isEmpty or -passedUs > windowUs then state_1 = now - now % windowUs end
-            end
+            elseif -passedUs > windowUs then state_1 = now - now % windowUs end
           end
+          if state_last - now > windowUs then
+            local time2 = now
+            local steps = state_total or math.floor(state_total / 1 + 0.5)
+            local steps2 = steps > 65535 and 65535 or steps
+            local all_units = state_total
+            state_total, state_older, state_spanBytes = 0, '', 18
+            state_first, state_last, state_units, state_steps = 0, 0, 0, 0
+            state_total = state_total - state_units + all_units
+            state_first, state_last, state_units, state_steps = time2, time2, all_units, steps2
+          end
+          repeat
+            state_expired = 0
+            if state_last <= now - windowUs then
+              state_total, state_older, state_spanBytes = 0, '', 18
+              state_first, state_last, state_units, state_steps = 0, 0, 0, 0
+              break
+            end
+            local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
+            repeat
+              do
+                local offset = 0 * state_spanBytes + 1
+                if offset > #state_older then
+                  oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
+                else
+                  local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                  oldest_first, oldest_last, oldest_units, oldest_steps = first, first + lengthUs, units, steps
+                end
+              end
+              local hasExpired = oldest_last <= now - windowUs
+              if hasExpired then state_total, state_older = state_total - oldest_units, string.sub(state_older, state_spanBytes + 1) end
+            until not hasExpired
+            local time2 = now - windowUs
+            local count
+            repeat
+              if time2 >= oldest_last then
+                count = oldest_steps
+                break
+              elseif time2 < oldest_first then
+                count = 0
+                break
+              end
+              local count2 = oldest_steps - math.ceil((oldest_last - time2) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
+              count = count2 > 0 and count2 or 0
+            until true
+            local units = count == 0 and 0 or count == oldest_steps and oldest_units or math.floor(oldest_units * count / oldest_steps)
+            state_expired = units
+          until true
           local waitUs
           repeat
             if part_cost > capacity then
               waitUs = 2 ^ 1024
               break
             end
-            if part_cost == 0 then
+            if part_cost == 0 or state_total - state_expired + part_cost <= capacity then
               waitUs = 0
               break
             end
-            local windowEnd, previous = state_1 + windowUs, state_3
-            local spare = capacity - part_cost - state_2
-            if spare < 0 then
-              windowEnd, previous, spare = windowEnd + windowUs, state_2, capacity - part_cost
-            elseif previous <= spare or previous * (windowEnd - now) / windowUs <= spare then
-              waitUs = 0
-              break
+            local leaving = state_total + part_cost - capacity
+            local span_first, span_last, span_units, span_steps = 0, 0, 0, 0
+            for index = 1, state_total > 0 and #state_older / state_spanBytes + 1 or 0 do
+              leaving = leaving - span_units
+              do
+                local offset = (index - 1) * state_spanBytes + 1
+                if offset > #state_older then
+                  span_first, span_last, span_units, span_steps = state_first, state_last, state_units, state_steps
+                else
+                  local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                  span_first, span_last, span_units, span_steps = first, first + lengthUs, units, steps
+                end
+              end
+              if leaving <= span_units then break end
             end
-            local leftUs = math.floor(spare / previous * windowUs)
-            while previous * leftUs / windowUs > spare do
-              leftUs = leftUs - 1
-            end
-            while previous * (leftUs + 1) / windowUs <= spare do
-              leftUs = leftUs + 1
-            end
-            waitUs = windowEnd - leftUs - now
+            local time2
+            repeat
+              if leaving == 1 and span_steps > 1 then
+                time2 = span_first
+                break
+              end
+              local step = math.min(math.ceil(leaving * span_steps / span_units), span_steps)
+              local reachedUnits = step == 0 and 0 or step == span_steps and span_units or math.floor(span_units * step / span_steps)
+              if reachedUnits < leaving then step = step + 1 end
+              local time3 = span_last - math.floor((span_steps - step) * (span_last - span_first) / (span_steps > 1 and span_steps - 1 or 1))
+              local reachedSteps
+              repeat
+                if time3 >= span_last then
+                  reachedSteps = span_steps
+                  break
+                elseif time3 < span_first then
+                  reachedSteps = 0
+                  break
+                end
+                local count = span_steps - math.ceil((span_last - time3) * (span_steps > 1 and span_steps - 1 or 1) / (span_last - span_first))
+                reachedSteps = count > 0 and count or 0
+              until true
+              time2 = reachedSteps < step and time3 + 1 or time3
+            until true
+            waitUs = time2 - (now - windowUs) > 1 and time2 - (now - windowUs) or 1
           until true
           if waitUs > 0 then
             result_isAllowed = false
           else
-            state_2 = state_2 + part_cost
-          end
-          local newEnd
-          repeat
-            if state_2 > 0 then
-              newEnd = state_1 + 2 * windowUs
-              break
+            do
+              local time2 = now > state_last and now or state_last
+              if time2 >= state_1 then
+                state_2 = state_2 + part_cost < 0 and 0 or state_2 + part_cost > 4000000000000000 and 4000000000000000 or state_2 + part_cost
+              else
+                state_3 = state_3 + part_cost < 0 and 0 or state_3 + part_cost > 4000000000000000 and 4000000000000000 or state_3 + part_cost
+              end
+              local newest_first, newest_last, newest_units, newest_steps = state_first, state_last, state_units, state_steps
+              local first = time2 < newest_first and time2 or newest_first
+              local last = time2 > newest_last and time2 or newest_last
+              local isExact = capacity <= 20 and state_total < 20
+              local isWithin = first == newest_first and last == newest_last
+              local canJoin = newest_units > 0 and (isWithin or not isExact and 20 * (last - first) < windowUs)
+              if canJoin then
+                local units = newest_units + part_cost
+                local steps = part_cost == 1 and units or math.floor(units / part_cost + 0.5)
+                local steps2 = steps > 65535 and 65535 or steps
+                newest_first, newest_last, newest_units, newest_steps = first, last, newest_units + part_cost, steps2
+              end
+              if canJoin then
+                state_total = state_total - state_units + newest_units
+                state_first, state_last, state_units, state_steps = newest_first, newest_last, newest_units, newest_steps
+              else
+                local steps = part_cost or math.floor(part_cost / 1 + 0.5)
+                local steps2 = steps > 65535 and 65535 or steps
+                repeat
+                  if state_units == 0 then break end
+                  local lengthUs = state_last - state_first
+                  if state_spanBytes == 18 and (lengthUs >= 2 ^ 32 or state_units >= 2 ^ 32) then
+                    do
+                      local wide = ''
+                      for offset = 1, #state_older, 18 do
+                        local first2, lengthUs2, units, steps3 = unpackNumbers('<dI4I4H', state_older, offset)
+                        wide = wide .. pack('<dddH', first2, lengthUs2, units, steps3)
+                      end
+                      state_older, state_spanBytes = wide, 26
+                    end
+                  end
+                  state_older = state_older .. pack(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_first, lengthUs, state_units, state_steps)
+                  state_units = 0
+                until true
+                state_total = state_total - state_units + part_cost
+                state_first, state_last, state_units, state_steps = time2, time2, part_cost, steps2
+              end
             end
-            newEnd = state_3 > 0 and state_1 + windowUs or 0
-          until true
+          end
+          local newEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
           if newEnd > result_newEnd then result_newEnd = newEnd end
-          repeat
-            length = length + 1
-            items[length] = state_1
-            length = length + 1
-            items[length] = state_2
-            length = length + 1
-            items[length] = state_3
-          until true
+          do
+            do
+              local last, units, first
+              repeat
+                if state_total == 0 then
+                  last, units, first = 0, 0, 0
+                  break
+                end
+                local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
+                do
+                  local offset = 0 * state_spanBytes + 1
+                  if offset > #state_older then
+                    oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
+                  else
+                    local first2, lengthUs, units2, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                    oldest_first, oldest_last, oldest_units, oldest_steps = first2, first2 + lengthUs, units2, steps
+                  end
+                end
+                local first2
+                repeat
+                  local units2 = state_expired + 1
+                  if units2 == 1 and oldest_steps > 1 then
+                    first2 = oldest_first
+                    break
+                  end
+                  local step = math.min(math.ceil(units2 * oldest_steps / oldest_units), oldest_steps)
+                  local reachedUnits = step == 0 and 0 or step == oldest_steps and oldest_units or math.floor(oldest_units * step / oldest_steps)
+                  if reachedUnits < units2 then step = step + 1 end
+                  local time2 = oldest_last - math.floor((oldest_steps - step) * (oldest_last - oldest_first) / (oldest_steps > 1 and oldest_steps - 1 or 1))
+                  local reachedSteps
+                  repeat
+                    if time2 >= oldest_last then
+                      reachedSteps = oldest_steps
+                      break
+                    elseif time2 < oldest_first then
+                      reachedSteps = 0
+                      break
+                    end
+                    local count = oldest_steps - math.ceil((oldest_last - time2) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
+                    reachedSteps = count > 0 and count or 0
+                  until true
+                  first2 = reachedSteps < step and time2 + 1 or time2
+                until true
+                last, units, first = state_last, state_total - state_expired, first2
+              until true
+              length = length + 1
+              items[length] = last
+              length = length + 1
+              items[length] = units
+              length = length + 1
+              items[length] = first
+            end
+            local checksum, olderBytes = -1 - state_1 - state_2 - state_3, #state_older
+            local head = pack('<dddddHBH', checksum, state_total, state_first, state_last, state_units, state_steps, state_spanBytes, olderBytes)
+            local section = head .. state_older
+            result_sections = result_sections and result_sections .. section or section
+          end
           if cursor_pendingFirst then
             result_value = pack('<c0ddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3)
             cursor_pendingFirst = nil
@@ -667,12 +1044,12 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           local limit_gridUs = startsOnRequest and 1 or windowUs
           cursor_limitAt = limitAt + 4
           local state_1, state_2 = 0, 0
-          if part_oldValue then
-            if not (#part_oldValue >= result_offset + 15) then
+          if oldValue then
+            if not (#oldValue >= result_offset + 15) then
               result_isDeferred = true
               break
             end
-            state_1, state_2 = unpackNumbers('<dd', part_oldValue, result_offset)
+            state_1, state_2 = unpackNumbers('<dd', oldValue, result_offset)
             result_offset = result_offset + 16
             if not (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53)) then
               result_isDeferred = true
@@ -726,12 +1103,12 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           if nextEnd and now >= ends then start, ends = ends, nextEnd end
           cursor_limitAt = limitAt + 6
           local state_1, state_2, state_3, state_4, state_5, state_6 = 0, 0, 0, 0, 0, 0
-          if part_oldValue then
-            if not (#part_oldValue >= result_offset + 47) then
+          if oldValue then
+            if not (#oldValue >= result_offset + 47) then
               result_isDeferred = true
               break
             end
-            state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', part_oldValue, result_offset)
+            state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', oldValue, result_offset)
             result_offset = result_offset + 48
             if not (state_4 >= 0 and state_4 < 2 ^ 53 and (state_5 >= 0 and state_5 < 2 ^ 53) and (state_6 >= 0 and state_6 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53))) then
               result_isDeferred = true
@@ -823,15 +1200,17 @@ while policyAtByKey2 and list[commandAt] == 'T' do
         end
       until true
     end
-    if part_oldValue and #part_oldValue >= result_offset and not result_isDeferred then
+    if oldValue and (cursor_trailerAt or #oldValue + 1) > result_offset and not result_isDeferred then
       repeat
-        local ledgerEnd = #part_oldValue >= result_offset + 23 and (#part_oldValue - result_offset + 1) % 8 == 0 and unpackNumbers('<d', part_oldValue, result_offset)
+        local oldValue2 = cursor_trailerAt and string.sub(oldValue, 1, cursor_trailerAt - 1) or oldValue
+        result_valueWithLedger = oldValue2
+        local ledgerEnd = #oldValue2 >= result_offset + 23 and (#oldValue2 - result_offset + 1) % 8 == 0 and unpackNumbers('<d', oldValue2, result_offset)
         if not (ledgerEnd and (ledgerEnd >= 0 and ledgerEnd < 2 ^ 53)) then
           result_isDeferred = true
           break
         end
-        result_value = result_value .. string.sub(part_oldValue, result_offset)
-        result_mayHaveHolds = ledgerEnd > now and #part_oldValue >= result_offset + 24
+        result_value = result_value .. string.sub(oldValue2, result_offset)
+        result_mayHaveHolds = ledgerEnd > now and #oldValue2 >= result_offset + 24
         result_oldEnd = ledgerEnd > result_oldEnd and ledgerEnd or result_oldEnd
         result_newEnd = ledgerEnd > result_newEnd and ledgerEnd or result_newEnd
       until true
@@ -842,26 +1221,26 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           local ttlUs = list[argumentsAt + 4]
           local ledgerEnd, resetAt, oldEntries
           repeat
-            if not part_oldValue or #part_oldValue < result_offset then
+            if not result_valueWithLedger or #result_valueWithLedger < result_offset then
               ledgerEnd, resetAt, oldEntries = 0, 0, ''
               break
             end
             local ends, resetAt2, refundsAt
             repeat
-              if not (#part_oldValue >= result_offset + 23 and (#part_oldValue - result_offset + 1) % 8 == 0) then
+              if not (#result_valueWithLedger >= result_offset + 23 and (#result_valueWithLedger - result_offset + 1) % 8 == 0) then
                 ends, resetAt2, refundsAt = nil
                 break
               end
-              local ends2, resetAt3, count = unpackNumbers('<ddd', part_oldValue, result_offset)
+              local ends2, resetAt3, count = unpackNumbers('<ddd', result_valueWithLedger, result_offset)
               local refundsAt2 = result_offset + 24 + 40 * count
-              local hasValidCount = count >= 0 and count % 1 == 0 and refundsAt2 <= #part_oldValue + 1
+              local hasValidCount = count >= 0 and count % 1 == 0 and refundsAt2 <= #result_valueWithLedger + 1
               if not (hasValidCount and (ends2 >= 0 and ends2 < 2 ^ 53) and (resetAt3 >= 0 and resetAt3 < 2 ^ 53)) then
                 ends, resetAt2, refundsAt = nil
                 break
               end
               ends, resetAt2, refundsAt = ends2, resetAt3, refundsAt2
             until true
-            if not ends or refundsAt <= #part_oldValue then
+            if not ends or refundsAt <= #result_valueWithLedger then
               ledgerEnd, resetAt, oldEntries = nil
               break
             end
@@ -869,7 +1248,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               ledgerEnd, resetAt, oldEntries = ends, 0, ''
               break
             end
-            ledgerEnd, resetAt, oldEntries = ends, resetAt2, string.sub(part_oldValue, result_offset + 24)
+            ledgerEnd, resetAt, oldEntries = ends, resetAt2, string.sub(result_valueWithLedger, result_offset + 24)
           until true
           if not ledgerEnd then
             result_isDeferred = true
@@ -902,7 +1281,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           end
           ledgerEnd = hold_ends > ledgerEnd and hold_ends or ledgerEnd
           result_newEnd = ledgerEnd > result_newEnd and ledgerEnd or result_newEnd
-          local states = part_oldValue and string.sub(result_value, 1, result_offset - 1) or result_value
+          local states = result_valueWithLedger and string.sub(result_value, 1, result_offset - 1) or result_value
           local ledgerHead = pack('<ddd', ledgerEnd, resetAt, #entries / 40)
           result_value = states .. ledgerHead .. entries
         until true
@@ -918,6 +1297,15 @@ while policyAtByKey2 and list[commandAt] == 'T' do
         local recordedPart = pack(format, #keyName, keyName, rules, part_cost, count, unpack(items, part_answerAt, length))
         take_recordedParts = take_recordedParts .. recordedPart
       until true
+    end
+    do
+      local hasLedger = result_valueWithLedger or take_recordPosition
+      if result_sections and not result_isDeferred then
+        local padding = hasLedger and string.rep('\000', -(#result_sections + 3) % 8) or ''
+        local footer = pack('<HB', #result_sections + #padding + 3, 255)
+        local value = result_value .. result_sections .. padding .. footer
+        result_value = value
+      end
     end
     if not (result_isAllowed and not result_isDeferred) then
       isTaken = false
@@ -984,13 +1372,13 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 85 then
-      if n <= 50 then
-        if n <= 32 then
-          if n <= 23 then
-            if n <= 16 then
+    if n <= 102 then
+      if n <= 58 then
+        if n <= 36 then
+          if n <= 25 then
+            if n <= 19 then
               if n <= 10 then
                 if n <= 8 then
                   F[1] = function(nextKey2, nextCommand) -- Commands.run
@@ -1000,7 +1388,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[118](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[151](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasSpans = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1026,6 +1414,7 @@ if nextKey or list and list[commandAt] then
                             else
                               policy.hasCounts = true
                             end
+                            policy.hasSpans = policy.hasSpans or limit.hasSpans
                             if limit.suffix then
                               policy.hasEntries = true
                               limit.__index = limit
@@ -1051,9 +1440,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[103](position, cost) -- checkOnce
+                              F[135](position, cost) -- checkOnce
                             end
-                          elseif costs then F[103](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[135](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1066,28 +1455,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[84] -- Settle.run
+                          run = F[116] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[154] -- TakeOrCharge.run
+                          run = F[187] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
-                          run = F[61] -- Extend.run
+                          run = F[93] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[114] -- Give.run
+                          run = F[147] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[138] -- ResetKey.run
+                          run = F[171] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[104] -- blockKey
+                          run = F[136] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[156] -- Usage.run
+                          run = F[189] -- Usage.run
                           break
                         end
-                        run = F[105] -- peekKeys
+                        run = F[137] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1104,9 +1493,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[116](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[149](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[117](levelsBefore, F[116](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[150](levelsBefore, F[149](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1116,7 +1505,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[122](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[155](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1125,7 +1514,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[136](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[169](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1136,6 +1525,7 @@ if nextKey or list and list[commandAt] then
                             end
                             value, neededUntil = header .. states .. (not ledger and key.endedLedger or ''), neededUntil2
                           until true
+                          if key.policy.hasSpans then value = F[74](value, key.limits, key.states, key.ledger or key.endedLedger) end -- StoredSpans.appendAll
                           local latest, limits = 0, key.policy.limits
                           for index = 1, #limits do
                             local limit = limits[index]
@@ -1149,7 +1539,7 @@ if nextKey or list and list[commandAt] then
                             call('DEL', key.name)
                             break
                           end
-                          local hasChanged = value ~= key.value
+                          local hasChanged = not key.value or value ~= key.value .. key.trailer
                           if hasChanged then F[8](key.name, value, newEnd, key.oldEnd) end -- Expiry.write
                           if key.policy.hasEntries then
                             for index = 1, #key.limits do
@@ -1173,7 +1563,7 @@ if nextKey or list and list[commandAt] then
                   end
                   F[3] = function(position, isPeek) -- KeyReader.read
                     local policy, name = byKey[position], KEYS[position]
-                    local key = { name = name, policy = policy, limits = policy.limits, states = nil, metadata = NONE, ledger = nil, value = values[position], oldEnd = 0 }
+                    local key = { name = name, policy = policy, limits = policy.limits, states = nil, metadata = NONE, ledger = nil, value = values[position], trailer = '', oldEnd = 0 }
                     if policy.hasEntries then
                       do
                         local limits = { unpack(key.policy.limits) }
@@ -1188,6 +1578,7 @@ if nextKey or list and list[commandAt] then
                       end
                     end
                     if key.value then
+                      key.value, key.trailer = F[72](key.value) -- StoredSpans.split
                       local isRead
                       repeat
                         local policy2, value = key.policy, key.value
@@ -1197,11 +1588,11 @@ if nextKey or list and list[commandAt] then
                           break
                         end
                         local offset = statesAt
-                        local limits = policy2.limits
+                        local limits, value2 = key.policy.limits, key.value
                         local states = { nil }
                         for index = 1, #limits do
                           local algorithm = limits[index].algorithm
-                          local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+                          local state = F[4](value2, offset, algorithm.width, algorithm.format) -- Numbers.read
                           if not state then
                             states = nil
                             break
@@ -1209,6 +1600,7 @@ if nextKey or list and list[commandAt] then
                           states[index] = state
                           offset = offset + 8 * algorithm.width
                         end
+                        if states and key.policy.hasSpans then F[73](limits, states, key.trailer) end -- StoredSpans.readAll
                         if not states then
                           isRead = false
                           break
@@ -1224,20 +1616,20 @@ if nextKey or list and list[commandAt] then
                         key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                         isRead = true
                       until true
-                      if isRead or F[65](key) then return key end -- readUnusualValue
+                      if isRead or F[97](key) then return key end -- readUnusualValue
                       hasSkippedCount = true
                     end
                     key.states, key.metadata = { nil }, NONE
                     for index = 1, #key.limits do
                       local limit = key.limits[index]
-                      key.states[index] = F[69](limit.algorithm.width) -- Numbers.zeros
-                      if limit.entries and not isPeek then F[60](limit.entries) end -- Entries.delete
+                      key.states[index] = F[90](limit) -- Algorithms.newState
+                      if limit.entries and not isPeek then F[92](limit.entries) end -- Entries.delete
                     end
                     return key
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[68](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[101](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1253,7 +1645,7 @@ if nextKey or list and list[commandAt] then
                       local algorithm = limit.algorithm
                       algorithm.advance(limit, state)
                       local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[53](limit, state, cost)) end -- TokenBucket.waitForSlot
+                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[83](limit, state, cost)) end -- TokenBucket.waitForSlot
                       if waitUs > 0 then
                         waits = waits or {}
                         waits[index] = waitUs
@@ -1265,12 +1657,12 @@ if nextKey or list and list[commandAt] then
                   end
                   F[6] = function(key, flags, details) -- PartAnswer.push
                     local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[63](key) or 0 -- Holds.heldUnits
+                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[95](key) or 0 -- Holds.heldUnits
                     if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                     length = length + 1
                     items[length] = flags
                     for index = 1, #key.states do
-                      local state = key.states[index]
+                      local state = F[100](key, index) -- KeyState.summarize
                       for number = 1, #state do
                         do
                           local item = state[number]
@@ -1296,8 +1688,8 @@ if nextKey or list and list[commandAt] then
                       end
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
-                        local mark = units and key.states[index][limit.algorithm.mark] or 0
-                        if details.refunds and limit.isTokenBucket then mark = F[132](details.refunds[index], mark) end -- Refunds.issueMark
+                        local mark = units and F[100](key, index)[limit.algorithm.mark] or 0 -- KeyState.summarize
+                        if details.refunds and limit.isTokenBucket then mark = F[165](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1329,7 +1721,7 @@ if nextKey or list and list[commandAt] then
                     elseif code == 'fw' then
                       algorithm = F[37]() -- FixedWindow.define
                     elseif code == 'sw' then
-                      algorithm = F[49]() -- SlidingWindow.define
+                      algorithm = F[56]() -- SlidingWindow.define
                     elseif code == 'cw' then
                       algorithm = F[23]() -- CalendarWindow.define
                     elseif code == 'sl' then
@@ -1367,28 +1759,28 @@ if nextKey or list and list[commandAt] then
                         options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[78](position, ttlUs, request, hash), isReservation, waiter and F[125](waiter), served, tombstoneAt and values[tombstoneAt] and F[86](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[110](position, ttlUs, request, hash), isReservation, waiter and F[158](waiter), served, tombstoneAt and values[tombstoneAt] and F[118](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
                     if options_tombstone == 'cancelled' then
-                      F[92](3, now + 1000) -- pushRetryStatus
-                      F[90](parts) -- Answers.pushPeeks
+                      F[124](3, now + 1000) -- pushRetryStatus
+                      F[122](parts) -- Answers.pushPeeks
                       return
                     elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[94](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[126](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[95](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[127](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[89](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[121](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[126](queue) -- readOldest
+                        local oldest = F[159](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1431,11 +1823,11 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[85](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[117](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
-                              if key.policy.hasCounts then F[124](key) end -- Metadata.storeChoice
+                              if key.policy.hasCounts then F[157](key) end -- Metadata.storeChoice
                             end
                           else
                             F[10](key, cost, permit, details and details.units) -- KeyState.take
@@ -1477,7 +1869,7 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[127](options_waiter, index) -- OldestWaiters.isBehind
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[160](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1490,7 +1882,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[78](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[110](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1501,12 +1893,12 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #limits do
                       local limit, state = limits[index], states[index]
                       local units, take = cost, limit.algorithm.take
-                      if limit.isSoft then units, take = F[66](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                      if limit.isSoft then units, take = F[98](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                       if units > 0 then take(limit, state, units, permit) end
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[124](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[157](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1518,7 +1910,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[81](reference.position, head .. encodedParts, ttlUs) -- Records.store
+                  F[113](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1534,7 +1926,7 @@ if nextKey or list and list[commandAt] then
                   end
                   return latest
                 end
-              else
+              elseif n <= 16 then
                 F[15] = function(key, offset) -- Ledger.load
                   local value = key.value
                   local ends, resetAt, refundsAt
@@ -1562,13 +1954,11 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[135](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[168](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
-              end
-            elseif n <= 21 then
-              if n <= 19 then
+              else
                 F[17] = function() -- TokenBucket.define
                   return { width = 2, mark = 1, arity = 3, create = function(capacity, periodUs, rate)
                     local unitUs, unitTicks = periodUs, 0
@@ -1598,9 +1988,9 @@ if nextKey or list and list[commandAt] then
                     local spareUs = spare * limit.unitUs + (allTicks - ticks) / limit.rate
                     local waitUs = state[2] % limit.rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                     return waitUs > 0 and waitUs or 0
-                  end, take = F[18], charge = F[52], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
+                  end, take = F[18], charge = F[82], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
                     if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.unitUs > 0) then return 0 end
-                    local given = units <= limit.capacity and units or math.min(units, F[51](limit)) -- maxUnits
+                    local given = units <= limit.capacity and units or math.min(units, F[81](limit)) -- maxUnits
                     local allTicks = given * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local givenUs, givenTicks = given * limit.unitUs + (allTicks - ticks) / limit.rate, ticks
@@ -1644,7 +2034,9 @@ if nextKey or list and list[commandAt] then
                     used = used + 1
                   end
                 end
-              else
+              end
+            elseif n <= 22 then
+              if n <= 21 then
                 F[20] = function(parts) -- Answers.pushStates
                   for index = 1, #parts do
                     local key = F[21](parts[index].position) -- Keys.forPeek
@@ -1657,13 +2049,13 @@ if nextKey or list and list[commandAt] then
                   if not key.policy.hasEntries then peeked[position] = key end
                   return key
                 end
+              else
+                F[22] = function(state) -- freeEarlier
+                  state[2] = state[2] - state[5]
+                  state[5], state[6] = 0, 0
+                end
               end
-            elseif n <= 22 then
-              F[22] = function(state) -- freeEarlier
-                state[2] = state[2] - state[5]
-                state[5], state[6] = 0, 0
-              end
-            else
+            elseif n <= 23 then
               F[23] = function() -- CalendarWindow.define
                 return { width = 6, mark = 1, hasPeriods = true, arity = 5, create = function(capacity, start, ends, nextEnd, keepsPrevious)
                   if nextEnd and now >= ends then start, ends = ends, nextEnd end
@@ -1692,269 +2084,265 @@ if nextKey or list and list[commandAt] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
                   return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                end, take = F[56], charge = F[57], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                end, take = F[86], charge = F[87], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
                   local start = math.abs(mark)
                   if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
                     local given = math.min(units, state[5])
                     state[2] = state[2] - given
                     state[5] = state[5] - given
                   else
-                    F[59](limit, state, units, start) -- WindowCount.give
+                    F[89](limit, state, units, start) -- WindowCount.give
                     state[5] = math.min(state[5], state[2])
                     if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
                   end
                   if state[5] == 0 then state[6] = 0 end
-                end, consumed = F[55], unusedFrom = function(limit, state) -- WindowCount.consumed
+                end, consumed = F[85], unusedFrom = function(limit, state) -- WindowCount.consumed
                   local allReturnAt = state[6]
                   if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
                   if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
                   return state[4] > 0 and (state[3] > allReturnAt and state[3] or allReturnAt) or allReturnAt
                 end }
               end
-            end
-          elseif n <= 27 then
-            if n <= 25 then
-              if n <= 24 then
-                F[24] = function(limit, state, span) -- CalendarWindow.chargeSpan
-                  local start, ends = state[1], state[3]
-                  if span.ends - start > ends - span.ends then return F[58](state, span.units, 4000000000000000) end -- WindowCount.takeUpTo
-                  if limit.keepsPrevious and span.ends - (start - (ends - start)) > start - span.ends then state[4] = math.min(state[4] + span.units, 4000000000000000) end
-                  return 0
-                end
-              else
-                F[25] = function(rule) -- CalendarWindow.impliedId
-                  local period = string.match(rule, ',(%l+)')
-                  if period == 'day' then
-                    return '/1d'
-                  elseif period == 'week' then return '/7d' end
-                  return '/' .. period
-                end
-              end
-            elseif n <= 26 then
-              F[26] = function(limit, oldState) -- CalendarWindow.move
-                local state = { unpack(oldState) }
-                limit.algorithm.advance(limit, state)
-                local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
-                local stillEarlier = state[6] ~= limit.ends and state[5] or 0
-                state[5] = movedOwn + stillEarlier
-                state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
-                state[1], state[3] = limit.start, limit.ends
-                return state
+            elseif n <= 24 then
+              F[24] = function(limit, state, span) -- CalendarWindow.chargeSpan
+                local start, ends = state[1], state[3]
+                if span.ends - start > ends - span.ends then return F[88](state, span.units) end -- WindowCount.takeUpTo
+                if limit.keepsPrevious and span.ends - (start - (ends - start)) > start - span.ends then state[4] = math.min(state[4] + span.units, 4000000000000000) end
+                return 0
               end
             else
-              F[27] = function(instant) -- scoreOf
-                if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
-                return cachedScore
-              end
-            end
-          elseif n <= 29 then
-            if n <= 28 then
-              F[28] = function(units, id) -- memberOf
-                return string.format('%d:', units) .. id
-              end
-            else
-              F[29] = function(member) -- unitsOf
-                return tonumber(string.match(member, '^(%d+):'))
+              F[25] = function(rule) -- CalendarWindow.impliedId
+                local period = string.match(rule, ',(%l+)')
+                if period == 'day' then
+                  return '/1d'
+                elseif period == 'week' then return '/7d' end
+                return '/' .. period
               end
             end
           elseif n <= 30 then
-            F[30] = function(limit, id, score) -- unitsBesideLocator
-              for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
-                local units, memberId = string.match(member, '^(%d+):(.*)$')
-                if memberId == id and member ~= '0:' .. id then return tonumber(units) end
-              end
-              return nil
-            end
-          elseif n <= 31 then
-            F[31] = function(limit, state) -- refreshEnds
-              local skip = limit.skip
-              local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
-              if not firstScore then
-                state[1], state[2], state[3], state[4] = 0, 0, 0, 0
-                return
-              end
-              local lastScore = call('ZREVRANGE', limit.entries, 0, 0, 'WITHSCORES')[2]
-              local latest = limit.isReadOnly and now + state[4] or 2 ^ 1024
-              state[2] = math.min(tonumber(firstScore), latest)
-              state[3] = math.min(tonumber(lastScore), latest)
-            end
-          else
-            F[32] = function(limit, state, units, id) -- putPermit
-              local ends = now + limit.ttlUs
-              local score = F[27](ends) -- scoreOf
-              if units == 1 then
-                call('ZADD', limit.entries, score, '1:' .. id)
+            if n <= 27 then
+              if n <= 26 then
+                F[26] = function(limit, oldState) -- CalendarWindow.move
+                  local state = { unpack(oldState) }
+                  limit.algorithm.advance(limit, state)
+                  local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
+                  local stillEarlier = state[6] ~= limit.ends and state[5] or 0
+                  state[5] = movedOwn + stillEarlier
+                  state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
+                  state[1], state[3] = limit.start, limit.ends
+                  return state
+                end
               else
-                call('ZADD', limit.entries, score, F[28](units, id), score, '0:' .. id) -- memberOf
+                F[27] = function(instant) -- scoreOf
+                  if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
+                  return cachedScore
+                end
               end
-              if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
-              return ends
+            elseif n <= 28 then
+              F[28] = function(units, id) -- memberOf
+                return string.format('%d:', units) .. id
+              end
+            elseif n <= 29 then
+              F[29] = function(member) -- unitsOf
+                return tonumber(string.match(member, '^(%d+):'))
+              end
+            else
+              F[30] = function(limit, id, score) -- unitsBesideLocator
+                for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
+                  local units, memberId = string.match(member, '^(%d+):(.*)$')
+                  if memberId == id and member ~= '0:' .. id then return tonumber(units) end
+                end
+                return nil
+              end
             end
-          end
-        elseif n <= 41 then
-          if n <= 36 then
-            if n <= 34 then
-              if n <= 33 then
-                F[33] = function() -- Concurrency.define
-                  return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
-                    return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
-                  end, parseRule = function(rule)
-                    return rule == 'cc' and {}
-                  end, advance = function(limit, state)
-                    if state[1] == 0 then return end
-                    if state[3] > now + state[4] then
-                      if not limit.isReadOnly then
-                        local latest = F[27](now + state[4]) -- scoreOf
-                        for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
-                          call('ZADD', limit.entries, latest, member)
-                        end
+          elseif n <= 33 then
+            if n <= 31 then
+              F[31] = function(limit, state) -- refreshEnds
+                local skip = limit.skip
+                local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
+                if not firstScore then
+                  state[1], state[2], state[3], state[4] = 0, 0, 0, 0
+                  return
+                end
+                local lastScore = call('ZREVRANGE', limit.entries, 0, 0, 'WITHSCORES')[2]
+                local latest = limit.isReadOnly and now + state[4] or 2 ^ 1024
+                state[2] = math.min(tonumber(firstScore), latest)
+                state[3] = math.min(tonumber(lastScore), latest)
+              end
+            elseif n <= 32 then
+              F[32] = function(limit, state, units, id) -- putPermit
+                local ends = now + limit.ttlUs
+                local score = F[27](ends) -- scoreOf
+                if units == 1 then
+                  call('ZADD', limit.entries, score, '1:' .. id)
+                else
+                  call('ZADD', limit.entries, score, F[28](units, id), score, '0:' .. id) -- memberOf
+                end
+                if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
+                return ends
+              end
+            else
+              F[33] = function() -- Concurrency.define
+                return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
+                  return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
+                end, parseRule = function(rule)
+                  return rule == 'cc' and {}
+                end, advance = function(limit, state)
+                  if state[1] == 0 then return end
+                  if state[3] > now + state[4] then
+                    if not limit.isReadOnly then
+                      local latest = F[27](now + state[4]) -- scoreOf
+                      for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
+                        call('ZADD', limit.entries, latest, member)
+                      end
+                    end
+                    F[31](limit, state) -- refreshEnds
+                  end
+                  if now >= state[2] then
+                    do
+                      local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
+                      for _2, member in ipairs(ended) do
+                        state[1] = state[1] - F[29](member) -- unitsOf
+                      end
+                      if limit.isReadOnly then
+                        limit.skip = #ended
+                      else
+                        call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
                       end
                       F[31](limit, state) -- refreshEnds
                     end
-                    if now >= state[2] then
-                      do
-                        local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
-                        for _2, member in ipairs(ended) do
-                          state[1] = state[1] - F[29](member) -- unitsOf
-                        end
-                        if limit.isReadOnly then
-                          limit.skip = #ended
-                        else
-                          call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
-                        end
-                        F[31](limit, state) -- refreshEnds
-                      end
+                  end
+                end, wait = function(limit, state, cost)
+                  if cost > limit.capacity then return 2 ^ 1024 end
+                  local missing = state[1] + cost - limit.capacity
+                  if cost == 0 or missing <= 0 then return 0 end
+                  if missing == 1 then return state[2] - now end
+                  local from = limit.skip
+                  repeat
+                    local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
+                    for index = 1, #chunk, 2 do
+                      local member, score = chunk[index], chunk[index + 1]
+                      missing = missing - F[29](member) -- unitsOf
+                      if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
                     end
+                    from = from + 32
+                  until #chunk < 64
+                  return 2 ^ 1024
+                end, take = function(limit, state, units, id)
+                  if not id then return end
+                  local ends = F[32](limit, state, units, id) -- putPermit
+                  limit.mayLackExpiry = true
+                  if state[1] == 0 or ends < state[2] then state[2] = ends end
+                  if ends > state[3] then state[3] = ends end
+                  state[1] = state[1] + units
+                end, charge = function()
+                end, give = function()
+                end, consumed = function(_limit, state)
+                  return state[1]
+                end, unusedFrom = function(_limit, state)
+                  return state[1] > 0 and state[3] or 0
+                end }
+              end
+            end
+          elseif n <= 34 then
+            F[34] = function(limit, state, id) -- Concurrency.find
+              if state[1] == 0 then return nil end
+              local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
+              local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
+              if ends <= now then return nil end
+              if singleScore then return 1, ends end
+              local units = F[30](limit, id, F[27](ends)) -- unitsBesideLocator, scoreOf
+              return units, units and ends
+            end
+          elseif n <= 35 then
+            F[35] = function(limit, state, id) -- Concurrency.release
+              local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
+              local units = wasSingle and 1 or F[34](limit, state, id) -- Concurrency.find
+              if not units then return nil end
+              if units > 1 then call('ZREM', limit.entries, F[28](units, id), '0:' .. id) end -- memberOf
+              state[1] = state[1] - units
+              F[31](limit, state) -- refreshEnds
+              return units, now
+            end
+          else
+            F[36] = function(limit, state, id) -- Concurrency.extend
+              local units = F[34](limit, state, id) -- Concurrency.find
+              if not units then return nil end
+              local ends = F[32](limit, state, units, id) -- putPermit
+              F[31](limit, state) -- refreshEnds
+              return units, ends
+            end
+          end
+        elseif n <= 47 then
+          if n <= 41 then
+            if n <= 38 then
+              if n <= 37 then
+                F[37] = function() -- FixedWindow.define
+                  return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
+                    return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
+                  end, parseRule = function(rule, numbersIn)
+                    return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
+                  end, advance = function(limit, state)
+                    if now - state[1] >= limit.windowUs then state[2] = 0 end
+                    if state[2] == 0 or state[1] - now > limit.windowUs then state[1] = now - now % limit.gridUs end
                   end, wait = function(limit, state, cost)
                     if cost > limit.capacity then return 2 ^ 1024 end
-                    local missing = state[1] + cost - limit.capacity
-                    if cost == 0 or missing <= 0 then return 0 end
-                    if missing == 1 then return state[2] - now end
-                    local from = limit.skip
-                    repeat
-                      local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
-                      for index = 1, #chunk, 2 do
-                        local member, score = chunk[index], chunk[index + 1]
-                        missing = missing - F[29](member) -- unitsOf
-                        if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
-                      end
-                      from = from + 32
-                    until #chunk < 64
-                    return 2 ^ 1024
-                  end, take = function(limit, state, units, id)
-                    if not id then return end
-                    local ends = F[32](limit, state, units, id) -- putPermit
-                    limit.mayLackExpiry = true
-                    if state[1] == 0 or ends < state[2] then state[2] = ends end
-                    if ends > state[3] then state[3] = ends end
-                    state[1] = state[1] + units
-                  end, charge = function()
-                  end, give = function()
-                  end, consumed = function(_limit, state)
-                    return state[1]
-                  end, unusedFrom = function(_limit, state)
-                    return state[1] > 0 and state[3] or 0
+                    if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
+                    return state[1] + limit.windowUs - now
+                  end, take = F[86], charge = F[87], give = F[89], consumed = F[85], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                    return state[2] > 0 and state[1] + limit.windowUs or 0
                   end }
                 end
               else
-                F[34] = function(limit, state, id) -- Concurrency.find
-                  if state[1] == 0 then return nil end
-                  local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
-                  local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
-                  if ends <= now then return nil end
-                  if singleScore then return 1, ends end
-                  local units = F[30](limit, id, F[27](ends)) -- unitsBesideLocator, scoreOf
-                  return units, units and ends
+                F[38] = function(limit, state, span) -- FixedWindow.chargeSpan
+                  local opensWindow = limit.gridUs == 1 and state[2] == 0 and span.ends > now
+                  if opensWindow then state[1] = math.min(span.ends - limit.windowUs, now) end
+                  if not (span.ends - state[1] > state[1] + limit.windowUs - span.ends) then return 0 end
+                  return F[88](state, span.units) -- WindowCount.takeUpTo
                 end
               end
-            elseif n <= 35 then
-              F[35] = function(limit, state, id) -- Concurrency.release
-                local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
-                local units = wasSingle and 1 or F[34](limit, state, id) -- Concurrency.find
-                if not units then return nil end
-                if units > 1 then call('ZREM', limit.entries, F[28](units, id), '0:' .. id) end -- memberOf
-                state[1] = state[1] - units
-                F[31](limit, state) -- refreshEnds
-                return units, now
+            elseif n <= 39 then
+              F[39] = function(limit, visit) -- visitOldest
+                local from = limit.skip
+                repeat
+                  local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
+                  for index = 1, #chunk do
+                    local instant, units = unpackNumbers('<dd', chunk[index])
+                    if visit(instant, units) then return end
+                  end
+                  from = from + 32
+                until #chunk < 32
+              end
+            elseif n <= 40 then
+              F[40] = function(limit, index) -- instantAt
+                local entry = call('LINDEX', limit.entries, index)
+                return entry and unpackNumbers('<dd', entry) or 0
               end
             else
-              F[36] = function(limit, state, id) -- Concurrency.extend
-                local units = F[34](limit, state, id) -- Concurrency.find
-                if not units then return nil end
-                local ends = F[32](limit, state, units, id) -- putPermit
-                F[31](limit, state) -- refreshEnds
-                return units, ends
-              end
-            end
-          elseif n <= 38 then
-            if n <= 37 then
-              F[37] = function() -- FixedWindow.define
-                return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
-                  return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
-                end, parseRule = function(rule, numbersIn)
-                  return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
-                end, advance = function(limit, state)
-                  if now - state[1] >= limit.windowUs then state[2] = 0 end
-                  if state[2] == 0 or state[1] - now > limit.windowUs then state[1] = now - now % limit.gridUs end
-                end, wait = function(limit, state, cost)
-                  if cost > limit.capacity then return 2 ^ 1024 end
-                  if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
-                  return state[1] + limit.windowUs - now
-                end, take = F[56], charge = F[57], give = F[59], consumed = F[55], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
-                  return state[2] > 0 and state[1] + limit.windowUs or 0
-                end }
-              end
-            else
-              F[38] = function(limit, state, span) -- FixedWindow.chargeSpan
-                local opensWindow = limit.gridUs == 1 and state[2] == 0 and span.ends > now
-                if opensWindow then state[1] = math.min(span.ends - limit.windowUs, now) end
-                if not (span.ends - state[1] > state[1] + limit.windowUs - span.ends) then return 0 end
-                return F[58](state, span.units, 4000000000000000) -- WindowCount.takeUpTo
-              end
-            end
-          elseif n <= 39 then
-            F[39] = function(limit, visit) -- visitOldest
-              local from = limit.skip
-              repeat
-                local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
-                for index = 1, #chunk do
-                  local instant, units = unpackNumbers('<dd', chunk[index])
-                  if visit(instant, units) then return end
+              F[41] = function(limit, instant) -- searchEntry
+                local low, high = -call('LLEN', limit.entries), -1
+                while low < high do
+                  local middle = math.ceil((low + high) / 2)
+                  if F[40](limit, middle) <= instant then -- instantAt
+                    low = middle
+                  else
+                    high = middle - 1
+                  end
                 end
-                from = from + 32
-              until #chunk < 32
-            end
-          elseif n <= 40 then
-            F[40] = function(limit, index) -- instantAt
-              local entry = call('LINDEX', limit.entries, index)
-              return entry and unpackNumbers('<dd', entry) or 0
-            end
-          else
-            F[41] = function(limit, instant) -- searchEntry
-              local low, high = -call('LLEN', limit.entries), -1
-              while low < high do
-                local middle = math.ceil((low + high) / 2)
-                if F[40](limit, middle) <= instant then -- instantAt
-                  low = middle
-                else
-                  high = middle - 1
-                end
+                return high
               end
-              return high
             end
-          end
-        elseif n <= 45 then
-          if n <= 43 then
+          elseif n <= 44 then
             if n <= 42 then
               F[42] = function(limit, state) -- clearLog
                 state[1], state[2], state[3] = 0, 0, 0
                 if limit.isReadOnly then
                   limit.skip = 2 ^ 31
                 else
-                  F[60](limit.entries) -- Entries.delete
+                  F[92](limit.entries) -- Entries.delete
                 end
               end
-            else
+            elseif n <= 43 then
               F[43] = function(limit, state, units, earliest, movesNewest) -- addEntry
                 local instant = math.max(earliest, state[2])
                 local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
@@ -1970,29 +2358,29 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 end
               end
-            end
-          elseif n <= 44 then
-            F[44] = function(limit, state) -- dropExpired
-              local dropped, unitsLeft, oldestAt = 0, state[1], nil
-              F[39](limit, function(instant, units) -- visitOldest
-                if not (now - instant >= limit.windowUs) then
-                  oldestAt = instant
-                  return true
+            else
+              F[44] = function(limit, state) -- dropExpired
+                local dropped, unitsLeft, oldestAt = 0, state[1], nil
+                F[39](limit, function(instant, units) -- visitOldest
+                  if not (now - instant >= limit.windowUs) then
+                    oldestAt = instant
+                    return true
+                  end
+                  dropped, unitsLeft = dropped + 1, unitsLeft - units
+                end)
+                if not oldestAt then
+                  F[42](limit, state) -- clearLog
+                  return
                 end
-                dropped, unitsLeft = dropped + 1, unitsLeft - units
-              end)
-              if not oldestAt then
-                F[42](limit, state) -- clearLog
-                return
+                if limit.isReadOnly then
+                  limit.skip = limit.skip + dropped
+                else
+                  call('LTRIM', limit.entries, dropped, -1)
+                end
+                state[1], state[3] = unitsLeft, oldestAt
               end
-              if limit.isReadOnly then
-                limit.skip = limit.skip + dropped
-              else
-                call('LTRIM', limit.entries, dropped, -1)
-              end
-              state[1], state[3] = unitsLeft, oldestAt
             end
-          else
+          elseif n <= 45 then
             F[45] = function(limit, state, units) -- charge
               local charged = math.min(units, 4000000000000000 - state[1])
               if charged <= 0 then return end
@@ -2004,9 +2392,7 @@ if nextKey or list and list[commandAt] then
                 F[43](limit, state, charged, now, isFull) -- addEntry
               end
             end
-          end
-        elseif n <= 47 then
-          if n <= 46 then
+          elseif n <= 46 then
             F[46] = function() -- SlidingLog.define
               return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
                 return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
@@ -2110,150 +2496,481 @@ if nextKey or list and list[commandAt] then
               return state[1] - before
             end
           end
-        elseif n <= 48 then
-          F[48] = function(limit, state) -- consumed
-            local leftUs = state[1] + limit.windowUs - now
-            return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
+        elseif n <= 52 then
+          if n <= 49 then
+            if n <= 48 then
+              F[48] = function(limit, state) -- SlidingLog.listEnds
+                local list2 = {}
+                for index, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
+                  local instant, units = unpackNumbers('<dd', entry)
+                  list2[index] = { units = units, ends = instant + limit.windowUs }
+                end
+                if #list2 == 0 then return { { units = state[1], ends = state[2] + limit.windowUs } } end
+                return list2
+              end
+            else
+              F[49] = function() -- emptySpan
+                return { first = 0, last = 0, units = 0, steps = 0 }
+              end
+            end
+          elseif n <= 50 then
+            F[50] = function(time2, units) -- instantSpan
+              local steps = F[75](units, 1) -- WindowSpan.countSteps
+              return { first = time2, last = time2, units = units, steps = steps }
+            end
+          elseif n <= 51 then
+            F[51] = function(limit, state) -- dropExpired
+              state.expired = 0
+              if state.last <= now - limit.windowUs then
+                F[61](state) -- KeySpans.clear
+                return
+              end
+              local oldest = F[49]() -- emptySpan
+              repeat
+                F[62](state, 1, oldest) -- KeySpans.read
+                local hasExpired = oldest.last <= now - limit.windowUs
+                if hasExpired then
+                  do
+                    local units = oldest.units
+                    state.total, state.older = state.total - units, string.sub(state.older, state.spanBytes + 1)
+                  end
+                end
+              until not hasExpired
+              local expired = F[78](oldest, now - limit.windowUs) -- WindowSpan.unitsUpTo
+              state.expired = expired
+            end
+          else
+            F[52] = function(limit, state, span, units, time2) -- tryJoin
+              local first = time2 < span.first and time2 or span.first
+              local last = time2 > span.last and time2 or span.last
+              local isExact = limit.capacity <= 20 and state.total < 20
+              local isWithin = first == span.first and last == span.last
+              local canJoin = span.units > 0 and (isWithin or not isExact and 20 * (last - first) < limit.windowUs)
+              if canJoin then
+                local steps = F[75](span.units + units, units) -- WindowSpan.countSteps
+                span.first, span.last, span.units, span.steps = first, last, span.units + units, steps
+              end
+              return canJoin
+            end
           end
-        elseif n <= 49 then
-          F[49] = function() -- SlidingWindow.define
-            return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
-              return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
+        elseif n <= 55 then
+          if n <= 53 then
+            F[53] = function(limit, state, units) -- take
+              local time2 = now > state.last and now or state.last
+              F[67](state, units, time2) -- StoredSpans.count
+              local newest = { first = state.first, last = state.last, units = state.units, steps = state.steps }
+              local hasJoined = F[52](limit, state, newest, units, time2) -- tryJoin
+              if hasJoined then
+                F[63](state, newest) -- KeySpans.setNewest
+              else
+                local span = F[50](time2, units) -- instantSpan
+                F[64](state) -- KeySpans.closeNewest
+                F[63](state, span) -- KeySpans.setNewest
+              end
+            end
+          elseif n <= 54 then
+            F[54] = function(limit, state, spans, index, units) -- giveFromSpan
+              local span = spans[index]
+              local given = math.min(units, span.units - F[78](span, now - limit.windowUs)) -- WindowSpan.unitsUpTo
+              spans[index] = F[80](span, now - limit.windowUs, given) -- WindowSpan.cut
+              F[67](state, -given, span.last) -- StoredSpans.count
+              return given
+            end
+          else
+            F[55] = function(limit, state) -- SlidingWindow.endOf
+              return state.total > 0 and state.last + limit.windowUs or 0
+            end
+          end
+        elseif n <= 56 then
+          F[56] = function() -- SlidingWindow.define
+            return { width = 3, mark = 1, hasSpans = true, arity = 2, create = function(capacity, windowUs)
+              return { kind = 'sliding-window', hasSpans = true, capacity = capacity, windowUs = windowUs }
             end, parseRule = function(rule, numbersIn)
               return numbersIn(rule, '^sw,(%d+)$')
             end, advance = function(limit, state)
-              local passedUs = now - state[1]
-              if passedUs >= limit.windowUs then
-                state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
-                state[2] = 0
-                state[1] = now - now % limit.windowUs
-              elseif passedUs < 0 then
-                local isEmpty = state[2] == 0 and state[3] == 0
-                if isEmpty or -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
+              do
+                local passedUs = now - state[1]
+                if passedUs >= limit.windowUs then
+                  state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
+                  state[2] = 0
+                  state[1] = now - now % limit.windowUs
+                elseif -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
               end
+              if state.last - now > limit.windowUs then
+                local all = F[50](now, state.total) -- instantSpan
+                F[61](state) -- KeySpans.clear
+                F[63](state, all) -- KeySpans.setNewest
+              end
+              F[51](limit, state) -- dropExpired
             end, wait = function(limit, state, cost)
               if cost > limit.capacity then return 2 ^ 1024 end
-              if cost == 0 then return 0 end
-              local windowEnd, previous = state[1] + limit.windowUs, state[3]
-              local spare = limit.capacity - cost - state[2]
-              if spare < 0 then
-                windowEnd, previous, spare = windowEnd + limit.windowUs, state[2], limit.capacity - cost
-              elseif previous <= spare or previous * (windowEnd - now) / limit.windowUs <= spare then return 0 end
-              local leftUs = math.floor(spare / previous * limit.windowUs)
-              while previous * leftUs / limit.windowUs > spare do
-                leftUs = leftUs - 1
+              if cost == 0 or state.total - state.expired + cost <= limit.capacity then return 0 end
+              local leaving = state.total + cost - limit.capacity
+              local span = F[49]() -- emptySpan
+              for index = 1, state.total > 0 and #state.older / state.spanBytes + 1 or 0 do
+                leaving = leaving - span.units
+                F[62](state, index, span) -- KeySpans.read
+                if leaving <= span.units then break end
               end
-              while previous * (leftUs + 1) / limit.windowUs <= spare do
-                leftUs = leftUs + 1
-              end
-              return windowEnd - leftUs - now
-            end, take = F[56], charge = function(limit, state, units) -- WindowCount.take
-              local room = 4000000000000000 - F[48](limit, state) -- consumed
-              state[2] = state[2] + math.max(math.min(units, room), 0)
+              local time2 = F[79](span, leaving) -- WindowSpan.timeOfUnit
+              return time2 - (now - limit.windowUs) > 1 and time2 - (now - limit.windowUs) or 1
+            end, take = F[53], charge = function(limit, state, units) -- take
+              local charged = math.min(units, 4000000000000000 - state.total)
+              if charged > 0 then F[53](limit, state, charged) end -- take
             end, give = function(limit, state, units, takenAt)
-              local toPrevious = 0
-              if takenAt >= state[1] then
-                local toCurrent = math.min(units, state[2])
-                state[2] = state[2] - toCurrent
-                if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
-              elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
-              state[3] = math.max(state[3] - toPrevious, 0)
-            end, consumed = F[48], unusedFrom = function(limit, state) -- consumed
-              if state[2] > 0 then return state[1] + 2 * limit.windowUs end
-              return state[3] > 0 and state[1] + limit.windowUs or 0
+              local spans = F[65](state) -- KeySpans.list
+              if takenAt == 2 ^ 1024 then
+                local index, left = #spans, units
+                while index > 0 and left > 0 do
+                  left = left - F[54](limit, state, spans, index, left) -- giveFromSpan
+                  index = index - 1
+                end
+              elseif takenAt > now - limit.windowUs and takenAt <= state.last then
+                local index = 1
+                while spans[index].last < takenAt do
+                  index = index + 1
+                end
+                F[54](limit, state, spans, index, units) -- giveFromSpan
+              end
+              F[66](state, spans) -- KeySpans.replaceAll
+              F[51](limit, state) -- dropExpired
+            end, consumed = function(_limit, state)
+              return state.total - state.expired
+            end, unusedFrom = function(limit, state)
+              return (state.total > 0 and state.last + limit.windowUs or 0) > (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0) and (state.total > 0 and state.last + limit.windowUs or 0) or (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0)
             end }
           end
+        elseif n <= 57 then
+          F[57] = function(limit, state) -- SlidingWindow.summarize
+            if state.total == 0 then return 0, 0, 0 end
+            local oldest = F[49]() -- emptySpan
+            F[62](state, 1, oldest) -- KeySpans.read
+            local first = F[79](oldest, state.expired + 1) -- WindowSpan.timeOfUnit
+            return state.last, state.total - state.expired, first
+          end
         else
-          F[50] = function(limit, state, span, takesDebt) -- SlidingWindow.chargeSpan
-            local ends = state[1] + limit.windowUs
-            if not (span.ends - ends > ends + limit.windowUs - span.ends) then
-              if span.ends - state[1] > ends - span.ends then state[3] = math.min(state[3] + span.units, 4000000000000000) end
-              return 0
+          F[58] = function(state, time2) -- SlidingWindow.unitsAfter
+            local units = 0
+            for _2, span in ipairs(F[65](state)) do -- KeySpans.list
+              units = units + (span.first > time2 and span.units or 0)
             end
-            local maxCount = 4000000000000000
-            if not takesDebt then
-              local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
-              maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
-            end
-            return F[58](state, span.units, maxCount) -- WindowCount.takeUpTo
+            return units
           end
         end
-      elseif n <= 67 then
-        if n <= 58 then
-          if n <= 54 then
-            if n <= 52 then
-              if n <= 51 then
-                F[51] = function(limit) -- maxUnits
-                  local exact = math.floor(2 ^ 52 / limit.rate)
-                  local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
-                  return math.max(limit.capacity, math.min(exact, inTime))
+      elseif n <= 80 then
+        if n <= 69 then
+          if n <= 63 then
+            if n <= 60 then
+              if n <= 59 then
+                F[59] = function(limit, state, served) -- SlidingWindow.chargeSpan
+                  local units = served.ends > now and math.min(served.units, 4000000000000000 - state.total) or 0
+                  if units <= 0 then return 0 end
+                  local time2, spans = math.min(served.ends - limit.windowUs, now), F[65](state) -- KeySpans.list
+                  local earlier = #spans
+                  while earlier > 0 and spans[earlier].first > time2 do
+                    earlier = earlier - 1
+                  end
+                  local hasJoined = spans[earlier] and F[52](limit, state, spans[earlier], units, time2) or spans[earlier + 1] and F[52](limit, state, spans[earlier + 1], units, time2) -- tryJoin, tryJoin
+                  if not hasJoined then table.insert(spans, earlier + 1, F[50](time2, units)) end -- instantSpan
+                  F[67](state, units, time2) -- StoredSpans.count
+                  F[66](state, spans) -- KeySpans.replaceAll
+                  F[51](limit, state) -- dropExpired
+                  return units
                 end
               else
-                F[52] = function(limit, state, units) -- charge
-                  local used = F[19](limit, state) -- consumedOfBucket
-                  local charged = math.min(units, math.min(2 * limit.capacity, F[51](limit)) - used) -- maxUnits
-                  if charged > 0 then
-                    F[18](limit, state, charged) -- takeFromBucket
-                    local ceiling = math.max(used + charged, limit.capacity)
-                    state[2] = ceiling * limit.rate + state[2] % limit.rate
+                F[60] = function(limit, state) -- SlidingWindow.listEnds
+                  local list2 = {}
+                  for _2, whole in ipairs(F[65](state)) do -- KeySpans.list
+                    if whole.last > now - limit.windowUs then
+                      local span = F[80](whole, now - limit.windowUs, 0) -- WindowSpan.cut
+                      local isShort = 20 * (span.last - span.first) < limit.windowUs
+                      local count, before = isShort and 1 or math.min(span.steps, 20), 0
+                      for piece = 1, count do
+                        local upTo = math.floor(span.units * piece / count + 0.5)
+                        list2[#list2 + 1] = { units = upTo - before, ends = F[79](span, upTo) + limit.windowUs } -- WindowSpan.timeOfUnit
+                        before = upTo
+                      end
+                    end
+                  end
+                  return list2
+                end
+              end
+            elseif n <= 61 then
+              F[61] = function(state) -- KeySpans.clear
+                state.total, state.older, state.spanBytes = 0, '', 18
+                state.first, state.last, state.units, state.steps = 0, 0, 0, 0
+              end
+            elseif n <= 62 then
+              F[62] = function(state, index, span) -- KeySpans.read
+                local offset = (index - 1) * state.spanBytes + 1
+                if offset > #state.older then
+                  span.first, span.last, span.units, span.steps = state.first, state.last, state.units, state.steps
+                else
+                  local first, lengthUs, units, steps = unpackNumbers(state.spanBytes == 18 and '<dI4I4H' or '<dddH', state.older, offset)
+                  span.first, span.last, span.units, span.steps = first, first + lengthUs, units, steps
+                end
+              end
+            else
+              F[63] = function(state, span) -- KeySpans.setNewest
+                state.total = state.total - state.units + span.units
+                state.first, state.last, state.units, state.steps = span.first, span.last, span.units, span.steps
+              end
+            end
+          elseif n <= 66 then
+            if n <= 64 then
+              F[64] = function(state) -- KeySpans.closeNewest
+                if state.units == 0 then return end
+                local lengthUs = state.last - state.first
+                if state.spanBytes == 18 and (lengthUs >= 2 ^ 32 or state.units >= 2 ^ 32) then
+                  do
+                    local wide = ''
+                    for offset = 1, #state.older, 18 do
+                      local first, lengthUs2, units, steps = unpackNumbers('<dI4I4H', state.older, offset)
+                      wide = wide .. pack('<dddH', first, lengthUs2, units, steps)
+                    end
+                    state.older, state.spanBytes = wide, 26
+                  end
+                end
+                state.older = state.older .. pack(state.spanBytes == 18 and '<dI4I4H' or '<dddH', state.first, lengthUs, state.units, state.steps)
+                state.units = 0
+              end
+            elseif n <= 65 then
+              F[65] = function(state) -- KeySpans.list
+                local spans = {}
+                for index = 1, state.total > 0 and #state.older / state.spanBytes + 1 or 0 do
+                  spans[index] = {}
+                  F[62](state, index, spans[index]) -- KeySpans.read
+                end
+                return spans
+              end
+            else
+              F[66] = function(state, spans) -- KeySpans.replaceAll
+                F[61](state) -- KeySpans.clear
+                for _2, span in ipairs(spans) do
+                  if span.units > 0 then
+                    F[64](state) -- KeySpans.closeNewest
+                    F[63](state, span) -- KeySpans.setNewest
                   end
                 end
               end
-            elseif n <= 53 then
-              F[53] = function(limit, state, cost) -- TokenBucket.waitForSlot
-                local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
-                local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
-                return math.max(delayUs - leadUs, 0)
-              end
-            else
-              F[54] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
-                local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
-                local before = F[19](limit, state) -- consumedOfBucket
-                local units = math.ceil(level)
-                F[52](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
-                local taken = F[19](limit, state) - before -- consumedOfBucket
-                state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
-                return taken
+            end
+          elseif n <= 67 then
+            F[67] = function(state, units, time2) -- StoredSpans.count
+              if time2 >= state[1] then
+                state[2] = state[2] + units < 0 and 0 or state[2] + units > 4000000000000000 and 4000000000000000 or state[2] + units
+              else
+                state[3] = state[3] + units < 0 and 0 or state[3] + units > 4000000000000000 and 4000000000000000 or state[3] + units
               end
             end
-          elseif n <= 56 then
-            if n <= 55 then
-              F[55] = function(_limit, state) -- WindowCount.consumed
-                return state[2]
+          elseif n <= 68 then
+            F[68] = function(units, from, last) -- spread
+              local first = from + math.floor((last - from) / units)
+              return { first = first, last = last, units = units, steps = F[75](units, 1) } -- WindowSpan.countSteps
+            end
+          else
+            F[69] = function(state, text, offset) -- StoredSpans.readSection
+              local olderAt = offset + 45
+              if olderAt > #text then return nil end
+              local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', text, offset)
+              local nextAt = olderAt + olderBytes
+              local isWhole = nextAt <= #text and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
+              local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
+              if checksum ~= -1 - state[1] - state[2] - state[3] or not (isWhole and hasValidNumbers) then return nil end
+              state.total, state.first, state.last, state.units, state.steps = total, first, last, units, steps
+              state.older, state.spanBytes = olderBytes > 0 and string.sub(text, olderAt, nextAt - 1) or '', spanBytes
+              return nextAt
+            end
+          end
+        elseif n <= 74 then
+          if n <= 71 then
+            if n <= 70 then
+              F[70] = function(state) -- StoredSpans.encodeSection
+                local checksum, olderBytes = -1 - state[1] - state[2] - state[3], #state.older
+                local first, last, units, steps = state.first, state.last, state.units, state.steps
+                local head = pack('<dddddHBH', checksum, state.total, first, last, units, steps, state.spanBytes, olderBytes)
+                return head .. state.older
               end
             else
-              F[56] = function(_limit, state, units) -- WindowCount.take
-                state[2] = state[2] + units
+              F[71] = function(value, sections, hasLedger) -- StoredSpans.append
+                local padding = hasLedger and string.rep('\000', -(#sections + 3) % 8) or ''
+                local footer = pack('<HB', #sections + #padding + 3, 255)
+                return value .. sections .. padding .. footer
               end
             end
-          elseif n <= 57 then
-            F[57] = function(_limit, state, units) -- WindowCount.charge
+          elseif n <= 72 then
+            F[72] = function(value) -- StoredSpans.split
+              local trailerAt = #value + 1
+              if #value > 45 then
+                local bytes, lastByte = unpackNumbers('<HB', value, trailerAt - 3)
+                if lastByte == 255 and bytes < #value then trailerAt = trailerAt - bytes end
+              end
+              if trailerAt > #value then return value, '' end
+              return string.sub(value, 1, trailerAt - 1), string.sub(value, trailerAt)
+            end
+          elseif n <= 73 then
+            F[73] = function(limits, states, trailer) -- StoredSpans.readAll
+              local offset = 1
+              for index = 1, #limits do
+                if limits[index].hasSpans then
+                  offset = offset and F[69](states[index], trailer, offset) -- StoredSpans.readSection
+                  if not offset then
+                    do
+                      local limit = limits[index]
+                      local state = states[index]
+                      local start = state[1]
+                      local last = math.max(math.min(now, start + limit.windowUs) - 1, start)
+                      local previous = F[68](state[3], start - limit.windowUs, start - 1) -- spread
+                      F[66](state, { previous, F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread
+                    end
+                  end
+                end
+              end
+            end
+          else
+            F[74] = function(value, limits, states, hasLedger) -- StoredSpans.appendAll
+              local sections = ''
+              for index = 1, #limits do
+                if limits[index].hasSpans then sections = sections .. F[70](states[index]) end -- StoredSpans.encodeSection
+              end
+              return sections == '' and value or F[71](value, sections, hasLedger) -- StoredSpans.append
+            end
+          end
+        elseif n <= 77 then
+          if n <= 75 then
+            F[75] = function(units, cost) -- WindowSpan.countSteps
+              local steps = cost == 1 and units or math.floor(units / cost + 0.5)
+              return steps > 65535 and 65535 or steps
+            end
+          elseif n <= 76 then
+            F[76] = function(span, time2) -- stepsUpTo
+              if time2 >= span.last then
+                return span.steps
+              elseif time2 < span.first then return 0 end
+              local count = span.steps - math.ceil((span.last - time2) * (span.steps > 1 and span.steps - 1 or 1) / (span.last - span.first))
+              return count > 0 and count or 0
+            end
+          else
+            F[77] = function(span, count) -- unitsInSteps
+              return count == 0 and 0 or count == span.steps and span.units or math.floor(span.units * count / span.steps)
+            end
+          end
+        elseif n <= 78 then
+          F[78] = function(span, time2) -- WindowSpan.unitsUpTo
+            local count = F[76](span, time2) -- stepsUpTo
+            local units = F[77](span, count) -- unitsInSteps
+            return units
+          end
+        elseif n <= 79 then
+          F[79] = function(span, units) -- WindowSpan.timeOfUnit
+            if units == 1 and span.steps > 1 then return span.first end
+            local step = math.min(math.ceil(units * span.steps / span.units), span.steps)
+            local reachedUnits = F[77](span, step) -- unitsInSteps
+            if reachedUnits < units then step = step + 1 end
+            local time2 = span.last - math.floor((span.steps - step) * (span.last - span.first) / (span.steps > 1 and span.steps - 1 or 1))
+            local reachedSteps = F[76](span, time2) -- stepsUpTo
+            return reachedSteps < step and time2 + 1 or time2
+          end
+        else
+          F[80] = function(span, time2, given) -- WindowSpan.cut
+            local passed = F[78](span, time2) -- WindowSpan.unitsUpTo
+            local units = span.units - passed - given
+            local steps = math.min(span.steps - F[76](span, time2), units) -- stepsUpTo
+            local first = passed > 0 and F[79](span, passed + 1) or span.first -- WindowSpan.timeOfUnit
+            return { first = first, last = span.last, units = units, steps = steps }
+          end
+        end
+      elseif n <= 91 then
+        if n <= 85 then
+          if n <= 82 then
+            if n <= 81 then
+              F[81] = function(limit) -- maxUnits
+                local exact = math.floor(2 ^ 52 / limit.rate)
+                local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
+                return math.max(limit.capacity, math.min(exact, inTime))
+              end
+            else
+              F[82] = function(limit, state, units) -- charge
+                local used = F[19](limit, state) -- consumedOfBucket
+                local charged = math.min(units, math.min(2 * limit.capacity, F[81](limit)) - used) -- maxUnits
+                if charged > 0 then
+                  F[18](limit, state, charged) -- takeFromBucket
+                  local ceiling = math.max(used + charged, limit.capacity)
+                  state[2] = ceiling * limit.rate + state[2] % limit.rate
+                end
+              end
+            end
+          elseif n <= 83 then
+            F[83] = function(limit, state, cost) -- TokenBucket.waitForSlot
+              local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
+              local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
+              return math.max(delayUs - leadUs, 0)
+            end
+          elseif n <= 84 then
+            F[84] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+              local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
+              local before = F[19](limit, state) -- consumedOfBucket
+              local units = math.ceil(level)
+              F[82](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
+              local taken = F[19](limit, state) - before -- consumedOfBucket
+              state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
+              return taken
+            end
+          else
+            F[85] = function(_limit, state) -- WindowCount.consumed
+              return state[2]
+            end
+          end
+        elseif n <= 88 then
+          if n <= 86 then
+            F[86] = function(_limit, state, units) -- WindowCount.take
+              state[2] = state[2] + units
+            end
+          elseif n <= 87 then
+            F[87] = function(_limit, state, units) -- WindowCount.charge
               local capped = math.min(state[2] + units, 4000000000000000)
               state[2] = math.max(state[2], capped)
             end
           else
-            F[58] = function(state, units, maxCount) -- WindowCount.takeUpTo
-              local added = math.max(math.min(units, maxCount - state[2]), 0)
+            F[88] = function(state, units) -- WindowCount.takeUpTo
+              local added = math.max(math.min(units, 4000000000000000 - state[2]), 0)
               state[2] = state[2] + added
               return added
             end
           end
-        elseif n <= 62 then
-          if n <= 60 then
-            if n <= 59 then
-              F[59] = function(_limit, state, units, takenAt) -- WindowCount.give
-                if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
-              end
-            else
-              F[60] = function(name) -- Entries.delete
-                if call('EXISTS', name) == 1 then call('DEL', name) end
-              end
+        elseif n <= 89 then
+          F[89] = function(_limit, state, units, takenAt) -- WindowCount.give
+            if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
+          end
+        elseif n <= 90 then
+          F[90] = function(limit) -- Algorithms.newState
+            local count = limit.algorithm.width
+            local numbers = { nil, nil, nil, nil }
+            for index = 1, count do
+              numbers[index] = 0
             end
-          elseif n <= 61 then
-            F[61] = function(parts, permitId, hasOnlyPermits) -- Extend.run
+            if limit.hasSpans then F[61](numbers) end -- KeySpans.clear
+            return numbers
+          end
+        else
+          F[91] = function(state) -- Algorithms.copyState
+            local copy = {}
+            for name, value in pairs(state) do
+              copy[name] = value
+            end
+            return copy
+          end
+        end
+      elseif n <= 96 then
+        if n <= 93 then
+          if n <= 92 then
+            F[92] = function(name) -- Entries.delete
+              if call('EXISTS', name) == 1 then call('DEL', name) end
+            end
+          else
+            F[93] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[77](part.position, permitId) -- Permits.extend
+                holdsPermit[part] = F[109](part.position, permitId) -- Permits.extend
               end
               local outcome = 0
               for _2, part in ipairs(parts) do
@@ -2309,7 +3026,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[83](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[115](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -2403,7 +3120,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[82](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[114](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -2423,51 +3140,52 @@ if nextKey or list and list[commandAt] then
               end
               F[20](parts) -- Answers.pushStates
             end
-          else
-            F[62] = function(key) -- Holds.list
-              local entries, holds = key.ledger and key.ledger.entries or '', {}
-              for offset = 1, #entries, 40 do
-                local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
-                if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
-              end
-              return holds
-            end
           end
-        elseif n <= 64 then
-          if n <= 63 then
-            F[63] = function(key, since) -- Holds.heldUnits
-              if not key.ledger then return 0 end
-              local total = 0
-              for _2, hold in ipairs(F[62](key)) do -- Holds.list
-                if not since or hold.periodStart >= since then total = total + hold.units end
-              end
-              return total
+        elseif n <= 94 then
+          F[94] = function(key) -- Holds.list
+            local entries, holds = key.ledger and key.ledger.entries or '', {}
+            for offset = 1, #entries, 40 do
+              local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
+              if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
             end
-          else
-            F[64] = function(policy, value, offset) -- readStates
-              local limits = policy.limits
-              local states = { nil }
-              for index = 1, #limits do
-                local algorithm = limits[index].algorithm
-                local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
-                if not state then
-                  states = nil
-                  break
-                end
-                states[index] = state
-                offset = offset + 8 * algorithm.width
-              end
-              return states, offset
-            end
+            return holds
           end
-        elseif n <= 65 then
-          F[65] = function(key) -- readUnusualValue
+        elseif n <= 95 then
+          F[95] = function(key, since) -- Holds.heldUnits
+            if not key.ledger then return 0 end
+            local total = 0
+            for _2, hold in ipairs(F[94](key)) do -- Holds.list
+              if not since or hold.periodStart >= since then total = total + hold.units end
+            end
+            return total
+          end
+        else
+          F[96] = function(key, offset) -- readStates
+            local limits, value = key.policy.limits, key.value
+            local states = { nil }
+            for index = 1, #limits do
+              local algorithm = limits[index].algorithm
+              local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+              if not state then
+                states = nil
+                break
+              end
+              states[index] = state
+              offset = offset + 8 * algorithm.width
+            end
+            if states and key.policy.hasSpans then F[73](limits, states, key.trailer) end -- StoredSpans.readAll
+            return states, offset
+          end
+        end
+      elseif n <= 99 then
+        if n <= 97 then
+          F[97] = function(key) -- readUnusualValue
             local policy, value = key.policy, key.value
             local rulesAt
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[120](key) -- readBlockAndInactive
+                offset = F[153](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -2478,7 +3196,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[119](key).choice = choice -- unshare
+              F[152](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -2486,772 +3204,765 @@ if nextKey or list and list[commandAt] then
             local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
             local states, ledgerAt
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-              states, ledgerAt = F[64](policy, value, statesAt) -- readStates
+              states, ledgerAt = F[96](key, statesAt) -- readStates
             else
-              states, ledgerAt = F[102](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[134](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
             if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
             return true
           end
-        elseif n <= 66 then
-          F[66] = function(limit, state, units) -- unitsToTake
+        elseif n <= 98 then
+          F[98] = function(limit, state, units) -- unitsToTake
             if not (limit.isSoft and limit.isTokenBucket) then return units end
             local left = limit.capacity - limit.algorithm.consumed(limit, state)
             return math.min(units, math.max(left, 0))
           end
         else
-          F[67] = function(key, units) -- KeyState.charge
+          F[99] = function(key, units) -- KeyState.charge
             for index, limit in ipairs(key.limits) do
               local state = key.states[index]
               limit.algorithm.advance(limit, state)
-              limit.algorithm.charge(limit, state, F[66](limit, state, units)) -- unitsToTake
+              limit.algorithm.charge(limit, state, F[98](limit, state, units)) -- unitsToTake
             end
           end
         end
-      elseif n <= 76 then
-        if n <= 71 then
-          if n <= 69 then
-            if n <= 68 then
-              F[68] = function(count) -- Numbers.formatOf
-                return '<' .. string.rep('d', count)
+      elseif n <= 100 then
+        F[100] = function(key, index) -- KeyState.summarize
+          local limit, state = key.limits[index], key.states[index]
+          return limit.hasSpans and { F[57](limit, state) } or state -- SlidingWindow.summarize
+        end
+      elseif n <= 101 then
+        F[101] = function(count) -- Numbers.formatOf
+          return '<' .. string.rep('d', count)
+        end
+      else
+        F[102] = function(key, action, id) -- advanceAndRun
+          local firstUnits, firstEnd = nil, 2 ^ 1024
+          for index = 1, #key.limits do
+            local limit, state = key.limits[index], key.states[index]
+            limit.algorithm.advance(limit, state)
+            if limit.kind == 'concurrency' then
+              local units, ends = action(limit, state, id)
+              if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
+            end
+          end
+          return firstUnits, firstEnd
+        end
+      end
+    elseif n <= 145 then
+      if n <= 123 then
+        if n <= 112 then
+          if n <= 107 then
+            if n <= 104 then
+              if n <= 103 then
+                F[103] = function(key, action, id) -- runOnInactive
+                  local isHeld = false
+                  local inactive = F[154](key) -- Metadata.loadInactive
+                  for _2, count in ipairs(inactive) do
+                    if count.limit.kind == 'concurrency' then
+                      local hasSucceeded, units = pcall(action, count.limit, count.state, id)
+                      if hasSucceeded and units then isHeld = true end
+                    end
+                  end
+                  return isHeld
+                end
+              else
+                F[104] = function(key, id) -- isHeldAnywhere
+                  local isHeld = key.policy.hasPermits and F[102](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+                  if key.metadata.inactiveUntil > now and F[103](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+                  return isHeld
+                end
+              end
+            elseif n <= 105 then
+              F[105] = function(limit, state, id) -- releaseFromInactive
+                limit.algorithm.advance(limit, state)
+                return F[35](limit, state, id) -- Concurrency.release
+              end
+            elseif n <= 106 then
+              F[106] = function(key, id) -- releaseEverywhere
+                local wasHeld = key.policy.hasPermits and F[102](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+                if key.metadata.inactiveUntil > now and F[103](key, F[105], id) then return true end -- runOnInactive, releaseFromInactive
+                return wasHeld
               end
             else
-              F[69] = function(count) -- Numbers.zeros
-                local numbers = { nil, nil, nil, nil }
-                for index = 1, count do
-                  numbers[index] = 0
+              F[107] = function(key) -- advancesWithoutWrites
+                if not (key.metadata == key.policy.metadata) then return false end
+                local limits = key.policy.limits
+                for index = 1, #limits do
+                  local kind, state = limits[index].kind, key.states[index]
+                  if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
                 end
-                return numbers
+                return true
               end
             end
-          elseif n <= 70 then
-            F[70] = function(key, action, id) -- advanceAndRun
-              local firstUnits, firstEnd = nil, 2 ^ 1024
-              for index = 1, #key.limits do
-                local limit, state = key.limits[index], key.states[index]
-                limit.algorithm.advance(limit, state)
-                if limit.kind == 'concurrency' then
-                  local units, ends = action(limit, state, id)
-                  if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
-                end
+          elseif n <= 109 then
+            if n <= 108 then
+              F[108] = function(key, id) -- Permits.find
+                local units, ends = F[102](key, F[34], id) -- advanceAndRun, Concurrency.find
+                return units and { units = units, ends = ends }
               end
-              return firstUnits, firstEnd
-            end
-          else
-            F[71] = function(key, action, id) -- runOnInactive
-              local isHeld = false
-              local inactive = F[121](key) -- Metadata.loadInactive
-              for _2, count in ipairs(inactive) do
-                if count.limit.kind == 'concurrency' then
-                  local hasSucceeded, units = pcall(action, count.limit, count.state, id)
-                  if hasSucceeded and units then isHeld = true end
-                end
+            else
+              F[109] = function(position, id) -- Permits.extend
+                if not F[104](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+                return F[102](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
               end
-              return isHeld
             end
-          end
-        elseif n <= 73 then
-          if n <= 72 then
-            F[72] = function(key, id) -- isHeldAnywhere
-              local isHeld = key.policy.hasPermits and F[70](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
-              if key.metadata.inactiveUntil > now and F[71](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
-              return isHeld
-            end
-          else
-            F[73] = function(limit, state, id) -- releaseFromInactive
-              limit.algorithm.advance(limit, state)
-              return F[35](limit, state, id) -- Concurrency.release
-            end
-          end
-        elseif n <= 74 then
-          F[74] = function(key, id) -- releaseEverywhere
-            local wasHeld = key.policy.hasPermits and F[70](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
-            if key.metadata.inactiveUntil > now and F[71](key, F[73], id) then return true end -- runOnInactive, releaseFromInactive
-            return wasHeld
-          end
-        elseif n <= 75 then
-          F[75] = function(key) -- advancesWithoutWrites
-            if not (key.metadata == key.policy.metadata) then return false end
-            local limits = key.policy.limits
-            for index = 1, #limits do
-              local kind, state = limits[index].kind, key.states[index]
-              if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
-            end
-            return true
-          end
-        else
-          F[76] = function(key, id) -- Permits.find
-            local units, ends = F[70](key, F[34], id) -- advanceAndRun, Concurrency.find
-            return units and { units = units, ends = ends }
-          end
-        end
-      elseif n <= 80 then
-        if n <= 78 then
-          if n <= 77 then
-            F[77] = function(position, id) -- Permits.extend
-              if not F[72](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-              return F[70](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
-            end
-          else
-            F[78] = function(position, ttlUs, request, hash) -- Records.fromArguments
+          elseif n <= 110 then
+            F[110] = function(position, ttlUs, request, hash) -- Records.fromArguments
               if not position then return nil end
               return { position = position, ttlUs = ttlUs, request = request, hash = hash }
             end
+          elseif n <= 111 then
+            F[111] = function(position) -- Records.read
+              local value = values[position]
+              if not value then return nil end
+              local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+              if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
+              if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then return nil end
+              local missingBytes = partsAt + partsBytes - (#value + 1)
+              if missingBytes % 8 ~= 0 then return nil end
+              if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+              return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+            end
+          else
+            F[112] = function(record) -- Records.isRefund
+              return string.sub(record.request, 1, 1) == '-'
+            end
           end
-        elseif n <= 79 then
-          F[79] = function(position) -- Records.read
-            local value = values[position]
-            if not value then return nil end
-            local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-            if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
-            if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then return nil end
-            local missingBytes = partsAt + partsBytes - (#value + 1)
-            if missingBytes % 8 ~= 0 then return nil end
-            if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-            return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
-          end
-        else
-          F[80] = function(record) -- Records.isRefund
-            return string.sub(record.request, 1, 1) == '-'
-          end
-        end
-      elseif n <= 82 then
-        if n <= 81 then
-          F[81] = function(position, value, ttlUs) -- Records.store
-            values[position] = value
-            call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
-          end
-        else
-          F[82] = function(position, status, ends) -- Records.setStatusAndEnd
-            local rest = string.sub(values[position], 10)
-            F[81](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
-          end
-        end
-      elseif n <= 83 then
-        F[83] = function(parts) -- indexByKeyName
-          local byName = {}
-          for _2, part in ipairs(parts) do
-            byName[KEYS[part.position]] = part
-          end
-          return byName
-        end
-      elseif n <= 84 then
-        F[84] = function(parts, permitId, tombstone) -- Settle.run
-          local isDone = false
-          for index = 1, #parts do
-            local position = parts[index].recordPosition
-            if position then
-              local isFound
-              repeat
-                local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                repeat
-                  local value = values[position]
-                  if not value then
-                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                    break
-                  end
-                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                    break
-                  end
-                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                    break
-                  end
-                  local missingBytes = partsAt + partsBytes - (#value + 1)
-                  if missingBytes % 8 ~= 0 then
-                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                    break
-                  end
-                  if missingBytes ~= 0 then partsAt = #value + 1 end
-                  record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                until true
-                if not record or record_status == 'U' then
-                  isFound = false
-                  break
-                end
-                local isOpen, hasReserved = record_status == 'A', false
-                local index2, offset = 1, record_partsAt
-                while offset <= #record_value do
-                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                  local answerAt = afterFlags - 8
-                  local recorded_nextAt = answerAt + 8 * count
-                  if flags % 2 >= 1 then
-                    hasReserved = true
-                    local part
+        elseif n <= 117 then
+          if n <= 114 then
+            if n <= 113 then
+              F[113] = function(position, value, ttlUs) -- Records.store
+                values[position] = value
+                call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+              end
+            else
+              F[114] = function(position, status, ends) -- Records.setStatusAndEnd
+                local rest = string.sub(values[position], 10)
+                F[113](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+              end
+            end
+          elseif n <= 115 then
+            F[115] = function(parts) -- indexByKeyName
+              local byName = {}
+              for _2, part in ipairs(parts) do
+                byName[KEYS[part.position]] = part
+              end
+              return byName
+            end
+          elseif n <= 116 then
+            F[116] = function(parts, permitId, tombstone) -- Settle.run
+              local isDone = false
+              for index = 1, #parts do
+                local position = parts[index].recordPosition
+                if position then
+                  local isFound
+                  repeat
+                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                     repeat
-                      local likely = parts[index2]
-                      if likely and KEYS[likely.position] == keyName then
-                        part = likely
+                      local value = values[position]
+                      if not value then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                         break
                       end
-                      parts.byKeyName = parts.byKeyName or F[83](parts) -- indexByKeyName
-                      part = parts.byKeyName[keyName]
+                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local missingBytes = partsAt + partsBytes - (#value + 1)
+                      if missingBytes % 8 ~= 0 then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if missingBytes ~= 0 then partsAt = #value + 1 end
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
                     until true
-                    if part and isOpen then
-                      repeat
-                        if not (flags % 16 >= 8) then break end
-                        local position2 = part.position
-                        local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                        changed[position2] = key
-                        if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
-                        local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
-                        do
-                          local addedUnits = -cost
-                          local ledger = key.ledger or F[16](key) -- Ledger.open
-                          local entries, isHeld
-                          repeat
-                            local entries2 = ledger.entries
-                            local ownEnd = record_ends + -record_ends % record_ttlUs
-                            local ownUnits, kept, otherHolds = addedUnits, '', 0
-                            for offset2 = 1, #entries2, 40 do
-                              local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                              local isHold = name == '        '
-                              if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                ownUnits = ownUnits + units
-                              elseif not isHold or ends > now then
-                                kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                otherHolds = otherHolds + (isHold and 1 or 0)
-                              end
-                            end
-                            if ownUnits <= 0 or otherHolds >= 128 then
-                              entries, isHeld = kept, false
-                              break
-                            end
-                            entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                          until true
-                          ledger.entries = entries
-                          if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                        end
-                      until true
-                      repeat
-                        local trueCost = part.cost
-                        if not trueCost or trueCost == cost then break end
-                        local position2 = part.position
-                        local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                        changed[position2] = key
-                        if trueCost > cost then
-                          F[67](key, trueCost - cost) -- KeyState.charge
-                          break
-                        end
-                        local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                    if not record or record_status == 'U' then
+                      isFound = false
+                      break
+                    end
+                    local isOpen, hasReserved = record_status == 'A', false
+                    local index2, offset = 1, record_partsAt
+                    while offset <= #record_value do
+                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                      local answerAt = afterFlags - 8
+                      local recorded_nextAt = answerAt + 8 * count
+                      if flags % 2 >= 1 then
+                        hasReserved = true
+                        local part
                         repeat
-                          local policy = key.policy
-                          local marks, lacking
+                          local likely = parts[index2]
+                          if likely and KEYS[likely.position] == keyName then
+                            part = likely
+                            break
+                          end
+                          parts.byKeyName = parts.byKeyName or F[115](parts) -- indexByKeyName
+                          part = parts.byKeyName[keyName]
+                        until true
+                        if part and isOpen then
                           repeat
-                            if rules ~= policy.rules then
-                              local marks2, lacking2
+                            if not (flags % 16 >= 8) then break end
+                            local position2 = part.position
+                            local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                            changed[position2] = key
+                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
+                            local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
+                            do
+                              local addedUnits = -cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
                               repeat
-                                local zeros = string.rep('\000', 512)
-                                local oldCounts = F[106](rules .. '|' .. zeros, 1, '') -- Counts.decode
-                                if not oldCounts then
-                                  marks2, lacking2 = nil
+                                local entries2 = ledger.entries
+                                local ownEnd = record_ends + -record_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset2 = 1, #entries2, 40 do
+                                  local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
                                   break
                                 end
-                                local oldLimits, oldWidth = {}, 0
-                                for index3, count2 in ipairs(oldCounts) do
-                                  oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                            end
+                          until true
+                          repeat
+                            local trueCost = part.cost
+                            if not trueCost or trueCost == cost then break end
+                            local position2 = part.position
+                            local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                            changed[position2] = key
+                            if trueCost > cost then
+                              F[99](key, trueCost - cost) -- KeyState.charge
+                              break
+                            end
+                            local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                            repeat
+                              local policy = key.policy
+                              local marks, lacking
+                              repeat
+                                if rules ~= policy.rules then
+                                  local marks2, lacking2
+                                  repeat
+                                    local zeros = string.rep('\000', 512)
+                                    local oldCounts = F[139](rules .. '|' .. zeros, 1, '', '') -- Counts.decode
+                                    if not oldCounts then
+                                      marks2, lacking2 = nil
+                                      break
+                                    end
+                                    local oldLimits, oldWidth = {}, 0
+                                    for index3, count2 in ipairs(oldCounts) do
+                                      oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
+                                    end
+                                    local oldMarks, oldLacking
+                                    repeat
+                                      local marks3 = { nil }
+                                      if flags % 4 >= 2 then
+                                        local lacking3 = {}
+                                        for index3 = 1, #oldLimits do
+                                          local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
+                                          marks3[index3], lacking3[index3] = mark, cost - units
+                                        end
+                                        oldMarks, oldLacking = marks3, lacking3
+                                        break
+                                      end
+                                      local countBefore = 1
+                                      for index3 = 1, #oldLimits do
+                                        local algorithm = oldLimits[index3].algorithm
+                                        marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                        countBefore = countBefore + algorithm.width
+                                      end
+                                      oldMarks, oldLacking = marks3, nil
+                                    until true
+                                    F[178](policy) -- Rules.nameLimits
+                                    local kept = F[186](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                    local marks3, lacking3 = {}, {}
+                                    for index3, limit in ipairs(policy.limits) do
+                                      local count2 = kept[index3]
+                                      if count2 then
+                                        marks3[index3] = F[161](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                        lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
+                                      else
+                                        marks3[index3], lacking3[index3] = 0, cost
+                                      end
+                                    end
+                                    marks2, lacking2 = marks3, lacking3
+                                  until true
+                                  marks, lacking = marks2, lacking2
+                                  break
                                 end
-                                local oldMarks, oldLacking
+                                local marks2, lacking2
                                 repeat
+                                  local limits = policy.limits
+                                  local width = policy.width
                                   local marks3 = { nil }
                                   if flags % 4 >= 2 then
                                     local lacking3 = {}
-                                    for index3 = 1, #oldLimits do
-                                      local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
+                                    for index3 = 1, #limits do
+                                      local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
                                       marks3[index3], lacking3[index3] = mark, cost - units
                                     end
-                                    oldMarks, oldLacking = marks3, lacking3
+                                    marks2, lacking2 = marks3, lacking3
                                     break
                                   end
                                   local countBefore = 1
-                                  for index3 = 1, #oldLimits do
-                                    local algorithm = oldLimits[index3].algorithm
+                                  for index3 = 1, #limits do
+                                    local algorithm = limits[index3].algorithm
                                     marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
                                     countBefore = countBefore + algorithm.width
                                   end
-                                  oldMarks, oldLacking = marks3, nil
+                                  marks2, lacking2 = marks3, nil
                                 until true
-                                F[145](policy) -- Rules.nameLimits
-                                local kept = F[153](oldCounts, policy.limits) -- SameLimit.keptCounts
-                                local marks3, lacking3 = {}, {}
-                                for index3, limit in ipairs(policy.limits) do
-                                  local count2 = kept[index3]
-                                  if count2 then
-                                    marks3[index3] = F[128](count2.limit, oldMarks[count2.index], limit) -- carryMark
-                                    lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
-                                  else
-                                    marks3[index3], lacking3[index3] = 0, cost
-                                  end
-                                end
-                                marks2, lacking2 = marks3, lacking3
+                                marks, lacking = marks2, lacking2
                               until true
-                              marks, lacking = marks2, lacking2
-                              break
-                            end
-                            local marks2, lacking2
-                            repeat
-                              local limits = policy.limits
-                              local width = policy.width
-                              local marks3 = { nil }
-                              if flags % 4 >= 2 then
-                                local lacking3 = {}
-                                for index3 = 1, #limits do
-                                  local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
-                                  marks3[index3], lacking3[index3] = mark, cost - units
-                                end
-                                marks2, lacking2 = marks3, lacking3
+                              if not marks then
+                                receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
                                 break
                               end
-                              local countBefore = 1
-                              for index3 = 1, #limits do
-                                local algorithm = limits[index3].algorithm
-                                marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                countBefore = countBefore + algorithm.width
-                              end
-                              marks2, lacking2 = marks3, nil
+                              receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
                             until true
-                            marks, lacking = marks2, lacking2
-                          until true
-                          if not marks then
-                            receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
-                            break
-                          end
-                          receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
-                        until true
-                        if receipt then
-                          repeat
-                            local units = cost - trueCost
-                            local ledger = key.ledger and F[16](key) -- Ledger.open
-                            if ledger and receipt_takenAt <= ledger.resetAt then break end
-                            for index3 = 1, #key.limits do
-                              local limit, state = key.limits[index3], key.states[index3]
-                              local given = receipt_lacking and units - receipt_lacking[index3] or units
-                              local mark = receipt_marks and receipt_marks[index3]
-                              limit.algorithm.advance(limit, state)
-                              if given > 0 and ledger and limit.isTokenBucket then
-                                do
-                                  local limit2, state2 = key.limits[index3], key.states[index3]
-                                  local refunds = key.ledger.refunds and key.ledger.refunds[index3]
-                                  local fullAt = state2[1] > now and state2[1] or now
-                                  local newestMark = refunds and F[131](refunds, fullAt) or fullAt -- Refunds.positionOf
-                                  local returnsAt
-                                  repeat
-                                    if mark and refunds then
-                                      local instant = mark - refunds.baseSum
-                                      for index4, refundPosition in ipairs(refunds.positions) do
-                                        if refundPosition > mark then break end
-                                        instant = instant - refunds.sizes[index4]
-                                      end
-                                      returnsAt = instant
-                                      break
-                                    end
-                                    returnsAt = mark or receipt_takenAt
-                                  until true
-                                  local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                                  if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                                    local hasMark = mark and mark ~= 2 ^ 1024
-                                    key.ledger.refunds = key.ledger.refunds or F[135](key, '') -- Refunds.decode
+                            if receipt then
+                              repeat
+                                local units = cost - trueCost
+                                local ledger = key.ledger and F[16](key) -- Ledger.open
+                                if ledger and receipt_takenAt <= ledger.resetAt then break end
+                                for index3 = 1, #key.limits do
+                                  local limit, state = key.limits[index3], key.states[index3]
+                                  local given = receipt_lacking and units - receipt_lacking[index3] or units
+                                  local mark = receipt_marks and receipt_marks[index3]
+                                  limit.algorithm.advance(limit, state)
+                                  if given > 0 and ledger and limit.isTokenBucket then
                                     do
-                                      local refunds2 = key.ledger.refunds[index3]
-                                      local position3 = hasMark and mark or newestMark - givenUs
-                                      local positions, sizes = refunds2.positions, refunds2.sizes
-                                      local index4 = 1
-                                      while positions[index4] and positions[index4] <= position3 do
-                                        index4 = index4 + 1
-                                      end
-                                      table.insert(positions, index4, position3)
-                                      table.insert(sizes, index4, givenUs)
-                                      while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                                        refunds2.baseSum = refunds2.baseSum + sizes[1]
-                                        table.remove(positions, 1)
-                                        table.remove(sizes, 1)
-                                      end
-                                      if #positions > 64 then
-                                        do
-                                          local nearest = 2
-                                          for index5 = 3, #positions do
-                                            if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
+                                      local limit2, state2 = key.limits[index3], key.states[index3]
+                                      local refunds = key.ledger.refunds and key.ledger.refunds[index3]
+                                      local fullAt = state2[1] > now and state2[1] or now
+                                      local newestMark = refunds and F[164](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                      local returnsAt
+                                      repeat
+                                        if mark and refunds then
+                                          local instant = mark - refunds.baseSum
+                                          for index4, refundPosition in ipairs(refunds.positions) do
+                                            if refundPosition > mark then break end
+                                            instant = instant - refunds.sizes[index4]
                                           end
-                                          sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                                          table.remove(positions, nearest)
-                                          table.remove(sizes, nearest)
+                                          returnsAt = instant
+                                          break
+                                        end
+                                        returnsAt = mark or receipt_takenAt
+                                      until true
+                                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                                      if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                                        local hasMark = mark and mark ~= 2 ^ 1024
+                                        key.ledger.refunds = key.ledger.refunds or F[168](key, '') -- Refunds.decode
+                                        do
+                                          local refunds2 = key.ledger.refunds[index3]
+                                          local position3 = hasMark and mark or newestMark - givenUs
+                                          local positions, sizes = refunds2.positions, refunds2.sizes
+                                          local index4 = 1
+                                          while positions[index4] and positions[index4] <= position3 do
+                                            index4 = index4 + 1
+                                          end
+                                          table.insert(positions, index4, position3)
+                                          table.insert(sizes, index4, givenUs)
+                                          while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                                            refunds2.baseSum = refunds2.baseSum + sizes[1]
+                                            table.remove(positions, 1)
+                                            table.remove(sizes, 1)
+                                          end
+                                          if #positions > 64 then
+                                            do
+                                              local nearest = 2
+                                              for index5 = 3, #positions do
+                                                if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
+                                              end
+                                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                                              table.remove(positions, nearest)
+                                              table.remove(sizes, nearest)
+                                            end
+                                          end
                                         end
                                       end
                                     end
-                                  end
+                                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
                                 end
-                              elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
+                              until true
                             end
                           until true
                         end
-                      until true
+                      end
+                      index2, offset = index2 + 1, recorded_nextAt
                     end
+                    if hasReserved and isOpen then
+                      values[position] = 'S' .. string.sub(values[position], 2)
+                      call('SETRANGE', KEYS[position], '0', 'S')
+                    end
+                    isFound = hasReserved
+                  until true
+                  isDone = isDone or isFound
+                end
+              end
+              for index = 1, #parts do
+                local isReleased
+                repeat
+                  local position = parts[index].position
+                  local key = F[21](position) -- Keys.forPeek
+                  local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
+                  if not canHoldPermits then
+                    isReleased = false
+                    break
                   end
-                  index2, offset = index2 + 1, recorded_nextAt
+                  if key.policy.hasPermits and F[107](key) then -- advancesWithoutWrites
+                    local isReleased2 = F[102](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+                    if isReleased2 then
+                      do
+                        local limits = key.limits
+                        for index2 = 1, #limits do
+                          if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
+                        end
+                      end
+                      changed[position] = key
+                    end
+                    isReleased = isReleased2
+                    break
+                  end
+                  if not F[104](key, permitId) then -- isHeldAnywhere
+                    isReleased = false
+                    break
+                  end
+                  isReleased = F[106](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+                until true
+                isDone = isDone or isReleased
+              end
+              if tombstone and not isDone then
+                for _2, part in ipairs(parts) do
+                  local position = part.recordPosition
+                  if position and not F[111](position) and not F[118](position) then F[113](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
                 end
-                if hasReserved and isOpen then
-                  values[position] = 'S' .. string.sub(values[position], 2)
-                  call('SETRANGE', KEYS[position], '0', 'S')
+              end
+              do
+                local item = isDone and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              F[20](parts) -- Answers.pushStates
+            end
+          else
+            F[117] = function(limit, state, span, takesDebt) -- chargeSpan
+              if limit.kind == 'bucket' then
+                return F[84](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+              elseif limit.kind == 'fixed-window' then
+                return F[38](limit, state, span) -- FixedWindow.chargeSpan
+              elseif limit.kind == 'sliding-window' then
+                return F[59](limit, state, span) -- SlidingWindow.chargeSpan
+              elseif limit.kind == 'calendar-window' then
+                return F[24](limit, state, span) -- CalendarWindow.chargeSpan
+              elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
+              return 0
+            end
+          end
+        elseif n <= 120 then
+          if n <= 118 then
+            F[118] = function(position) -- Tombstones.read
+              local value = values[position]
+              local tombstone = value and string.sub(value, 9)
+              if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
+              local ends = unpackNumbers('<d', value)
+              return ends > now and tombstone or nil
+            end
+          elseif n <= 119 then
+            F[119] = function(waiter, index, delay) -- yieldToOlder
+              local yieldUs
+              repeat
+                local oldest = F[159](waiter.queues[index]) -- readOldest
+                if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
+                  yieldUs = 0
+                  break
                 end
-                isFound = hasReserved
+                local untilNextTryUs = oldest.ends - 250000 - now
+                yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
               until true
-              isDone = isDone or isFound
+              if yieldUs == 0 then return delay end
+              return { waitUs = yieldUs, waits = delay and delay.waits }
+            end
+          else
+            F[120] = function(parts, delays) -- longestWait
+              local longestUs = 0
+              for index, part in ipairs(parts) do
+                if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
+              end
+              return longestUs
             end
           end
-          for index = 1, #parts do
-            local isReleased
-            repeat
-              local position = parts[index].position
-              local key = F[21](position) -- Keys.forPeek
-              local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
-              if not canHoldPermits then
-                isReleased = false
-                break
+        elseif n <= 121 then
+          F[121] = function(parts, waiter) -- Waits.decide
+            local delays, hasSharedDenial = nil, false
+            for index = 1, #parts do
+              local part = parts[index]
+              local position = part.position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
+              if waiter and not (delay and delay.waitUs > 0) then delay = F[119](waiter, index, delay) end -- yieldToOlder
+              if delay then
+                delays = delays or {}
+                delays[index] = delay
+                hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
               end
-              if key.policy.hasPermits and F[75](key) then -- advancesWithoutWrites
-                local isReleased2 = F[70](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
-                if isReleased2 then
-                  do
-                    local limits = key.limits
-                    for index2 = 1, #limits do
-                      if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
+            end
+            if not delays then return 0 end
+            if hasSharedDenial then
+              local byName, byPart = {}, {}
+              for index, part in ipairs(parts) do
+                local position = part.position
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
+                changed[position] = key
+                local name = string.match(key.name, '({[^}]*})[^}]*$')
+                local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
+                caller.waitUs = math.max(caller.waitUs, delays[index] and delays[index].waitUs or 0)
+                caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
+                byName[name], byPart[index] = caller, caller
+              end
+              for index, part in ipairs(parts) do
+                local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                local waits = delays[index] and delays[index].waits
+                if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
+                  local cost = part.cost
+                  local isCertain = false
+                  for index2, limit in ipairs(key.limits) do
+                    if waits[index2] and not limit.isSoft then
+                      local addition
+                      repeat
+                        local limit2, state = key.limits[index2], key.states[index2]
+                        if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
+                          addition = nil
+                          break
+                        end
+                        local held = F[95](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                        if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
+                          addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
+                          break
+                        end
+                        if limit2.kind ~= 'sliding-window' then
+                          addition = nil
+                          break
+                        end
+                        local certainUnits = F[58](state, now - limit2.windowUs) -- SlidingWindow.unitsAfter
+                        if math.max(certainUnits - held, 0) + cost > limit2.capacity then
+                          addition = nil
+                          break
+                        end
+                        local windowStart = now - now % limit2.windowUs
+                        local spent = math.max(F[58](state, windowStart - 1) - held, 0) -- SlidingWindow.unitsAfter
+                        addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
+                      until true
+                      local total = addition and F[188](key, addition) -- Tallies.add
+                      if addition == nil or total > limit.capacity then isCertain = true end
                     end
                   end
-                  changed[position] = key
+                  caller.hasCertainExcess = caller.hasCertainExcess or isCertain
                 end
-                isReleased = isReleased2
-                break
               end
-              if not F[72](key, permitId) then -- isHeldAnywhere
-                isReleased = false
-                break
+              for index, part in ipairs(parts) do
+                local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                local blockUs = key.policy.blockUs
+                if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
+                  local delay = delays[index] or { waitUs = 0 }
+                  delay.blockedUs = caller.blockedUs
+                  if blockUs > 0 and caller.hasCertainExcess then
+                    F[156](key, blockUs) -- Metadata.block
+                    delay.blockedUs = blockUs
+                  end
+                  delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+                  delays[index] = delay
+                end
               end
-              isReleased = F[74](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
-            until true
-            isDone = isDone or isReleased
+            end
+            return F[120](parts, delays), delays -- longestWait
           end
-          if tombstone and not isDone then
-            for _2, part in ipairs(parts) do
-              local position = part.recordPosition
-              if position and not F[79](position) and not F[86](position) then F[81](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+        elseif n <= 122 then
+          F[122] = function(parts) -- Answers.pushPeeks
+            for index = 1, #parts do
+              local key = F[21](parts[index].position) -- Keys.forPeek
+              F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
             end
           end
-          do
-            local item = isDone and 1 or 0
-            length = length + 1
-            items[length] = item
+        else
+          F[123] = function(key, heldUnits, choice) -- Answers.pushPrefix
+            local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+            if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+              do
+                local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
+                length = length + 1
+                items[length] = item
+              end
+            end
           end
-          F[20](parts) -- Answers.pushStates
         end
-      else
-        F[85] = function(limit, state, span, takesDebt) -- chargeSpan
-          if limit.kind == 'bucket' then
-            return F[54](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
-          elseif limit.kind == 'fixed-window' then
-            return F[38](limit, state, span) -- FixedWindow.chargeSpan
-          elseif limit.kind == 'sliding-window' then
-            return F[50](limit, state, span, takesDebt or limit.isSoft) -- SlidingWindow.chargeSpan
-          elseif limit.kind == 'calendar-window' then
-            return F[24](limit, state, span) -- CalendarWindow.chargeSpan
-          elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
-          return 0
-        end
-      end
-    elseif n <= 120 then
-      if n <= 102 then
-        if n <= 93 then
-          if n <= 89 then
-            if n <= 87 then
-              if n <= 86 then
-                F[86] = function(position) -- Tombstones.read
-                  local value = values[position]
-                  local tombstone = value and string.sub(value, 9)
-                  if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
-                  local ends = unpackNumbers('<d', value)
-                  return ends > now and tombstone or nil
+      elseif n <= 134 then
+        if n <= 128 then
+          if n <= 125 then
+            if n <= 124 then
+              F[124] = function(status, instant, permit) -- pushRetryStatus
+                length = length + 1
+                items[length] = status
+                length = length + 1
+                items[length] = instant
+                do
+                  local item = permit and permit.units or 0
+                  length = length + 1
+                  items[length] = item
+                end
+                do
+                  local item = permit and permit.ends - now or 0
+                  length = length + 1
+                  items[length] = item
+                end
+              end
+            else
+              F[125] = function(parts, recordedParts, permitId) -- findRecordedPermit
+                local first, isLost = nil, false
+                for index = 1, math.min(#parts, #recordedParts) do
+                  local position = parts[index].position
+                  local hadPermit = recordedParts[index].flags % 8 >= 4
+                  if hadPermit and byKey[position].hasPermits then
+                    local permit = F[108](F[2](position), permitId) -- Permits.find, Keys.forChange
+                    first = permit and (not first or permit.ends < first.ends) and permit or first
+                    isLost = isLost or not permit
+                  end
+                end
+                return first, isLost
+              end
+            end
+          elseif n <= 126 then
+            F[126] = function(parts, reference, permitId) -- Answers.repeatRecorded
+              local record
+              repeat
+                local position = reference.position
+                local value = values[position]
+                if not value then
+                  record = nil
+                  break
+                end
+                local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                  record = nil
+                  break
+                end
+                if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                  record = nil
+                  break
+                end
+                local missingBytes = partsAt + partsBytes - (#value + 1)
+                if missingBytes % 8 ~= 0 then
+                  record = nil
+                  break
+                end
+                if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+              until true
+              if not record then return false end
+              if record.request ~= reference.request then
+                length = length + 1
+                items[length] = 2
+                return true
+              end
+              local parts2 = { nil }
+              local offset = record.partsAt
+              while offset <= #record.value do
+                local value = record.value
+                local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                local answerAt = afterFlags - 8
+                local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                parts2[#parts2 + 1], offset = part, part.nextAt
+              end
+              local permit, isPermitLost = nil, false
+              if permitId then permit, isPermitLost = F[125](parts, parts2, permitId) end -- findRecordedPermit
+              local isRevoked = record.status == 'U' or isPermitLost
+              local isAllowed = not isRevoked and record.status ~= 'D'
+              local hasSameLimits = record.hash == reference.hash
+              if hasSameLimits and not isRevoked then
+                F[124](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                for _2, part in ipairs(parts2) do
+                  for offset2 = part.answerAt, part.nextAt - 1, 8 do
+                    local number = unpackNumbers('<d', part.value, offset2)
+                    length = length + 1
+                    items[length] = number
+                  end
                 end
               else
-                F[87] = function(waiter, index, delay) -- yieldToOlder
-                  local yieldUs
-                  repeat
-                    local oldest = F[126](waiter.queues[index]) -- readOldest
-                    if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
-                      yieldUs = 0
-                      break
-                    end
-                    local untilNextTryUs = oldest.ends - 250000 - now
-                    yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
-                  until true
-                  if yieldUs == 0 then return delay end
-                  return { waitUs = yieldUs, waits = delay and delay.waits }
-                end
-              end
-            elseif n <= 88 then
-              F[88] = function(parts, delays) -- longestWait
-                local longestUs = 0
-                for index, part in ipairs(parts) do
-                  if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
-                end
-                return longestUs
-              end
-            else
-              F[89] = function(parts, waiter) -- Waits.decide
-                local delays, hasSharedDenial = nil, false
-                for index = 1, #parts do
-                  local part = parts[index]
-                  local position = part.position
-                  local key = changed[position] or F[3](position, false) -- KeyReader.read
-                  changed[position] = key
-                  local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-                  if waiter and not (delay and delay.waitUs > 0) then delay = F[87](waiter, index, delay) end -- yieldToOlder
-                  if delay then
-                    delays = delays or {}
-                    delays[index] = delay
-                    hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
-                  end
-                end
-                if not delays then return 0 end
-                if hasSharedDenial then
-                  local byName, byPart = {}, {}
-                  for index, part in ipairs(parts) do
-                    local position = part.position
-                    local key = changed[position] or F[3](position, false) -- KeyReader.read
-                    changed[position] = key
-                    local name = string.match(key.name, '({[^}]*})[^}]*$')
-                    local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
-                    caller.waitUs = math.max(caller.waitUs, delays[index] and delays[index].waitUs or 0)
-                    caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
-                    byName[name], byPart[index] = caller, caller
-                  end
-                  for index, part in ipairs(parts) do
-                    local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                    local waits = delays[index] and delays[index].waits
-                    if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
-                      local cost = part.cost
-                      local isCertain = false
-                      for index2, limit in ipairs(key.limits) do
-                        if waits[index2] and not limit.isSoft then
-                          local addition
-                          repeat
-                            local limit2, state = key.limits[index2], key.states[index2]
-                            if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
-                              addition = nil
-                              break
-                            end
-                            local held = F[63](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
-                            if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
-                              addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
-                              break
-                            end
-                            if limit2.kind ~= 'sliding-window' then
-                              addition = nil
-                              break
-                            end
-                            local spent = math.max(state[2] - held, 0)
-                            if spent + cost > limit2.capacity then
-                              addition = nil
-                              break
-                            end
-                            addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
-                          until true
-                          local total = addition and F[155](key, addition) -- Tallies.add
-                          if addition == nil or total > limit.capacity then isCertain = true end
-                        end
-                      end
-                      caller.hasCertainExcess = caller.hasCertainExcess or isCertain
-                    end
-                  end
-                  for index, part in ipairs(parts) do
-                    local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                    local blockUs = key.policy.blockUs
-                    if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
-                      local delay = delays[index] or { waitUs = 0 }
-                      delay.blockedUs = caller.blockedUs
-                      if blockUs > 0 and caller.hasCertainExcess then
-                        F[123](key, blockUs) -- Metadata.block
-                        delay.blockedUs = blockUs
-                      end
-                      delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
-                      delays[index] = delay
-                    end
-                  end
-                end
-                return F[88](parts, delays), delays -- longestWait
-              end
-            end
-          elseif n <= 91 then
-            if n <= 90 then
-              F[90] = function(parts) -- Answers.pushPeeks
-                for index = 1, #parts do
-                  local key = F[21](parts[index].position) -- Keys.forPeek
-                  F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
-                end
-              end
-            else
-              F[91] = function(key, heldUnits, choice) -- Answers.pushPrefix
-                local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
-                if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
-                  do
-                    local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
-                    length = length + 1
-                    items[length] = item
-                  end
-                end
-              end
-            end
-          elseif n <= 92 then
-            F[92] = function(status, instant, permit) -- pushRetryStatus
-              length = length + 1
-              items[length] = status
-              length = length + 1
-              items[length] = instant
-              do
-                local item = permit and permit.units or 0
-                length = length + 1
-                items[length] = item
-              end
-              do
-                local item = permit and permit.ends - now or 0
-                length = length + 1
-                items[length] = item
-              end
-            end
-          else
-            F[93] = function(parts, recordedParts, permitId) -- findRecordedPermit
-              local first, isLost = nil, false
-              for index = 1, math.min(#parts, #recordedParts) do
-                local position = parts[index].position
-                local hadPermit = recordedParts[index].flags % 8 >= 4
-                if hadPermit and byKey[position].hasPermits then
-                  local permit = F[76](F[2](position), permitId) -- Permits.find, Keys.forChange
-                  first = permit and (not first or permit.ends < first.ends) and permit or first
-                  isLost = isLost or not permit
-                end
-              end
-              return first, isLost
-            end
-          end
-        elseif n <= 97 then
-          if n <= 95 then
-            if n <= 94 then
-              F[94] = function(parts, reference, permitId) -- Answers.repeatRecorded
-                local record
-                repeat
-                  local position = reference.position
-                  local value = values[position]
-                  if not value then
-                    record = nil
-                    break
-                  end
-                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                    record = nil
-                    break
-                  end
-                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                    record = nil
-                    break
-                  end
-                  local missingBytes = partsAt + partsBytes - (#value + 1)
-                  if missingBytes % 8 ~= 0 then
-                    record = nil
-                    break
-                  end
-                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
-                until true
-                if not record then return false end
-                if record.request ~= reference.request then
-                  length = length + 1
-                  items[length] = 2
-                  return true
-                end
-                local parts2 = { nil }
-                local offset = record.partsAt
-                while offset <= #record.value do
-                  local value = record.value
-                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
-                  local answerAt = afterFlags - 8
-                  local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                  parts2[#parts2 + 1], offset = part, part.nextAt
-                end
-                local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[93](parts, parts2, permitId) end -- findRecordedPermit
-                local isRevoked = record.status == 'U' or isPermitLost
-                local isAllowed = not isRevoked and record.status ~= 'D'
-                local hasSameLimits = record.hash == reference.hash
-                if hasSameLimits and not isRevoked then
-                  F[92](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
-                  for _2, part in ipairs(parts2) do
-                    for offset2 = part.answerAt, part.nextAt - 1, 8 do
-                      local number = unpackNumbers('<d', part.value, offset2)
-                      length = length + 1
-                      items[length] = number
-                    end
-                  end
+                if isAllowed then
+                  F[124](4, record.answeredAt, permit) -- pushRetryStatus
                 else
-                  if isAllowed then
-                    F[92](4, record.answeredAt, permit) -- pushRetryStatus
-                  else
-                    F[92](3, record.ends) -- pushRetryStatus
-                  end
-                  if F[80](record) then -- Records.isRefund
-                    F[20](parts) -- Answers.pushStates
-                  else
-                    F[90](parts) -- Answers.pushPeeks
-                  end
+                  F[124](3, record.ends) -- pushRetryStatus
                 end
-                return true
-              end
-            else
-              F[95] = function(parts, permitId) -- Answers.repeatHeld
-                local first = nil
-                for _2, part in ipairs(parts) do
-                  if byKey[part.position].hasPermits then
-                    local permit = F[76](F[2](part.position), permitId) -- Permits.find, Keys.forChange
-                    first = permit and (not first or permit.ends < first.ends) and permit or first
-                  end
+                if F[112](record) then -- Records.isRefund
+                  F[20](parts) -- Answers.pushStates
+                else
+                  F[122](parts) -- Answers.pushPeeks
                 end
-                if not first then return false end
-                F[92](5, now, first) -- pushRetryStatus
-                F[20](parts) -- Answers.pushStates
-                return true
               end
+              return true
             end
-          elseif n <= 96 then
-            F[96] = function(count) -- isInUse
-              return F[108](count) > now -- Counts.endOf
+          elseif n <= 127 then
+            F[127] = function(parts, permitId) -- Answers.repeatHeld
+              local first = nil
+              for _2, part in ipairs(parts) do
+                if byKey[part.position].hasPermits then
+                  local permit = F[108](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                  first = permit and (not first or permit.ends < first.ends) and permit or first
+                end
+              end
+              if not first then return false end
+              F[124](5, now, first) -- pushRetryStatus
+              F[20](parts) -- Answers.pushStates
+              return true
             end
           else
-            F[97] = function(count, limit) -- overflows
-              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[109](count) > limit.capacity -- Counts.usedOf
+            F[128] = function(count) -- isInUse
+              return F[141](count) > now -- Counts.endOf
             end
           end
-        elseif n <= 99 then
-          if n <= 98 then
-            F[98] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[147](count.limit, limit) -- SameLimit.hasSameFamily
+        elseif n <= 131 then
+          if n <= 129 then
+            F[129] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[142](count) > limit.capacity -- Counts.usedOf
+            end
+          elseif n <= 130 then
+            F[130] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[180](count.limit, limit) -- SameLimit.hasSameFamily
             end
           else
-            F[99] = function(counts) -- fullestOf
+            F[131] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[109](counts[index]) > F[109](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                if F[142](counts[index]) > F[142](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
               end
               return fullest
             end
           end
-        elseif n <= 100 then
-          F[100] = function(count, limit) -- continueCount
+        elseif n <= 132 then
+          F[132] = function(count, limit) -- continueCount
             local oldLimit, oldState = count.limit, count.state
             if oldLimit.rule == limit.rule then
-              return { unpack(oldState) }
+              return F[91](oldState) -- Algorithms.copyState
             elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
-            local state = F[69](limit.algorithm.width) -- Numbers.zeros
+            local state = F[90](limit) -- Algorithms.newState
             if limit.kind == 'bucket' then
               do
                 local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
@@ -3262,38 +3973,20 @@ if nextKey or list and list[commandAt] then
                 state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
               end
             elseif limit.kind == 'sliding-window' then
-              do
-                local entries
-                repeat
-                  local entries2 = {}
-                  for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
-                    local instant, units = unpackNumbers('<dd', entry)
-                    entries2[index] = { instant = instant, units = units }
-                  end
-                  if #entries2 == 0 then
-                    entries = { { instant = oldState[2], units = oldState[1] } }
-                    break
-                  end
-                  entries = entries2
-                until true
-                state[1] = now - now % limit.windowUs
-                for _2, entry in ipairs(entries) do
-                  if entry.instant >= state[1] then
-                    state[2] = state[2] + entry.units
-                  elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
-                end
+              limit.algorithm.advance(limit, state)
+              for _2, span in ipairs(F[48](oldLimit, oldState)) do -- SlidingLog.listEnds
+                F[59](limit, state, span) -- SlidingWindow.chargeSpan
               end
             elseif limit.kind == 'sliding-log' then
-              do
-                local instant, units = oldState[1], oldState[2]
-                if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
+              for _2, span in ipairs(F[60](oldLimit, oldState)) do -- SlidingWindow.listEnds
+                F[47](limit, state, span) -- SlidingLog.chargeSpan
               end
             end
             return state
           end
-        elseif n <= 101 then
-          F[101] = function(limit, merged) -- startCount
-            local state, units = F[69](limit.algorithm.width), F[110](merged) -- Numbers.zeros, Counts.mergedUnits
+        elseif n <= 133 then
+          F[133] = function(limit, merged) -- startCount
+            local state, units = F[90](limit), F[143](merged) -- Algorithms.newState, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
@@ -3301,12 +3994,12 @@ if nextKey or list and list[commandAt] then
             return state
           end
         else
-          F[102] = function(key, rulesAt) -- ChangedLimits.carryOver
-            local counts, ledgerAt = F[106](key.value, rulesAt, key.name) -- Counts.decode
+          F[134] = function(key, rulesAt) -- ChangedLimits.carryOver
+            local counts, ledgerAt = F[139](key.value, rulesAt, key.name, key.trailer) -- Counts.decode
             if not counts or #counts == 0 then return nil end
-            F[145](key.policy) -- Rules.nameLimits
-            local predecessors = F[153](counts, key.limits) -- SameLimit.keptCounts
-            local oldInactive, merged = F[121](key) -- Metadata.loadInactive
+            F[178](key.policy) -- Rules.nameLimits
+            local predecessors = F[186](counts, key.limits) -- SameLimit.keptCounts
+            local oldInactive, merged = F[154](key) -- Metadata.loadInactive
             for _2, count in ipairs(oldInactive) do
               counts[#counts + 1] = count
             end
@@ -3322,8 +4015,8 @@ if nextKey or list and list[commandAt] then
                 end
                 local candidates = {}
                 for _2, count2 in ipairs(counts) do
-                  local belongsToLimit = count2 == predecessor or F[98](count2, limit) -- wasLeftBy
-                  if belongsToLimit and F[96](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                  local belongsToLimit = count2 == predecessor or F[130](count2, limit) -- wasLeftBy
+                  if belongsToLimit and F[128](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                 end
                 local ownCounts, obsoleteByCandidate2 = {}, {}
                 for _2, count2 in ipairs(candidates) do
@@ -3331,9 +4024,9 @@ if nextKey or list and list[commandAt] then
                   obsoleteByCandidate2[count2] = hasSameId
                   if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                 end
-                local fullestOwn = F[99](ownCounts) -- fullestOf
-                if fullestOwn and F[97](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                count, obsoleteByCandidate = F[99](candidates), obsoleteByCandidate2 -- fullestOf
+                local fullestOwn = F[131](ownCounts) -- fullestOf
+                if fullestOwn and F[129](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                count, obsoleteByCandidate = F[131](candidates), obsoleteByCandidate2 -- fullestOf
               until true
               for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                 isObsolete[candidate] = isCandidateObsolete
@@ -3348,12 +4041,12 @@ if nextKey or list and list[commandAt] then
                     break
                   end
                   if not source then
-                    F[60](limit.entries) -- Entries.delete
+                    F[92](limit.entries) -- Entries.delete
                   elseif limit.kind == 'sliding-log' then
                     do
                       local name = limit.entries
                       local log = call('LRANGE', source, 0, -1)
-                      F[60](name) -- Entries.delete
+                      F[92](name) -- Entries.delete
                       for first = 1, #log, 1000 do
                         call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
                       end
@@ -3362,7 +4055,7 @@ if nextKey or list and list[commandAt] then
                     do
                       local name = limit.entries
                       local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                      F[60](name) -- Entries.delete
+                      F[92](name) -- Entries.delete
                       for index2 = 1, #membersAndScores, 2 do
                         local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
                         call('ZADD', name, score, member)
@@ -3372,45 +4065,46 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 until true
               end
-              states[index] = count and F[100](count, limit) or F[101](limit, merged) -- continueCount, startCount
+              states[index] = count and F[132](count, limit) or F[133](limit, merged) -- continueCount, startCount
             end
             local inactive = {}
             for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[96](count) then inactive[#inactive + 1] = count end -- isInUse
+              if not isObsolete[count] and F[128](count) then inactive[#inactive + 1] = count end -- isInUse
             end
             do
               local metadata = key.metadata
               while #inactive > 16 do
                 local nextToMerge = 1
                 for index = 2, #inactive do
-                  if F[112](inactive[index]) < F[112](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                  if F[145](inactive[index]) < F[145](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                 end
                 local count = table.remove(inactive, nextToMerge)
-                metadata.merged = F[111](metadata.merged, count) -- mergeCount
+                metadata.merged = F[144](metadata.merged, count) -- mergeCount
               end
               metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
               for _2, count in ipairs(inactive) do
-                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[108](count)) -- Counts.endOf
+                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[141](count)) -- Counts.endOf
               end
             end
             return states, ledgerAt
           end
         end
-      elseif n <= 111 then
-        if n <= 106 then
-          if n <= 104 then
-            if n <= 103 then
-              F[103] = function(position, cost) -- checkOnce
-                local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
-                local watchedParts = key.policy.hasThresholds and { { position = position } }
-                local levelsBefore = watchedParts and F[116](watchedParts) -- Levels.ofParts
-                local delay = F[5](key, cost) -- KeyState.peek
-                local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-                local heldUnits = not isTaken and key.ledger and F[63](key) or 0 -- Holds.heldUnits
-                F[91](key, heldUnits, '') -- Answers.pushPrefix
-                if isTaken then F[10](key, cost) end -- KeyState.take
+      elseif n <= 139 then
+        if n <= 136 then
+          if n <= 135 then
+            F[135] = function(position, cost) -- checkOnce
+              local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
+              local watchedParts = key.policy.hasThresholds and { { position = position } }
+              local levelsBefore = watchedParts and F[149](watchedParts) -- Levels.ofParts
+              local delay = F[5](key, cost < 0 and -1 - cost or cost) -- KeyState.peek
+              local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
+              local heldUnits = not isTaken and key.ledger and F[95](key) or 0 -- Holds.heldUnits
+              F[123](key, heldUnits, '') -- Answers.pushPrefix
+              if isTaken then F[10](key, cost) end -- KeyState.take
+              do
+                local waits = delay and delay.waits
                 for index, limit in ipairs(key.limits) do
-                  local state = key.states[index]
+                  local state = F[100](key, index) -- KeyState.summarize
                   local takenBit = isTaken and index == 1 and 1 or 0
                   do
                     local item = 2 * (state[1] - now) + takenBit
@@ -3426,379 +4120,399 @@ if nextKey or list and list[commandAt] then
                       end
                     end
                   end
-                end
-                if levelsBefore then F[117](levelsBefore, F[116](watchedParts)) end -- Levels.push, Levels.ofParts
-              end
-            else
-              F[104] = function(parts, blockUs) -- blockKey
-                local position = parts[1].position
-                local key = changed[position] or F[3](position, false) -- KeyReader.read
-                changed[position] = key
-                if blockUs then
-                  F[123](key, blockUs) -- Metadata.block
-                else
-                  do
-                    local metadata = F[119](key) -- unshare
-                    metadata.blockedUntil, metadata.blockUs = 0, 0
+                  if limit.hasSpans then
+                    do
+                      local waitUs = waits and waits[index] or 0
+                      do
+                        local item = waitUs == 2 ^ 1024 and -1 or waitUs
+                        length = length + 1
+                        items[length] = item
+                      end
+                    end
                   end
                 end
-                length = length + 1
-                items[length] = 1
-                F[20](parts) -- Answers.pushStates
               end
+              if levelsBefore then F[150](levelsBefore, F[149](watchedParts)) end -- Levels.push, Levels.ofParts
             end
-          elseif n <= 105 then
-            F[105] = function(parts) -- peekKeys
+          else
+            F[136] = function(parts, blockUs) -- blockKey
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              if blockUs then
+                F[156](key, blockUs) -- Metadata.block
+              else
+                do
+                  local metadata = F[152](key) -- unshare
+                  metadata.blockedUntil, metadata.blockUs = 0, 0
+                end
+              end
               length = length + 1
-              items[length] = 0
-              F[90](parts) -- Answers.pushPeeks
-            end
-          else
-            F[106] = function(text, offset, keyName) -- Counts.decode
-              local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
-              if not rules then return nil end
-              local counts = {}
-              for limitText in string.gmatch(rules, '[^;]+') do
-                local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[143](rule) or F[144](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[141](limit, limitText) end -- setIdentity
-                if not limit or #counts == 64 then return nil end
-                local width = limit.algorithm.width
-                local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
-                if not state then return nil end
-                stateAt = stateAt + 8 * width
-                if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
-                counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
-              end
-              return counts, stateAt
+              items[length] = 1
+              F[20](parts) -- Answers.pushStates
             end
           end
-        elseif n <= 108 then
-          if n <= 107 then
-            F[107] = function(counts) -- Counts.encode
-              local texts, states = {}, ''
-              for index, count in ipairs(counts) do
-                texts[index] = count.limit.text
-                states = states .. pack(F[68](#count.state), unpack(count.state)) -- Numbers.formatOf
-              end
-              return table.concat(texts, ';') .. '|' .. states
-            end
-          else
-            F[108] = function(count) -- Counts.endOf
-              local limit = count.limit
-              if not limit.kind then return now end
-              return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
-            end
+        elseif n <= 137 then
+          F[137] = function(parts) -- peekKeys
+            length = length + 1
+            items[length] = 0
+            F[122](parts) -- Answers.pushPeeks
           end
-        elseif n <= 109 then
-          F[109] = function(count) -- Counts.usedOf
+        elseif n <= 138 then
+          F[138] = function(counts) -- listLimitsAndStates
+            local limits, states = {}, {}
+            for index, count in ipairs(counts) do
+              limits[index], states[index] = count.limit, count.state
+            end
+            return limits, states
+          end
+        else
+          F[139] = function(text, offset, keyName, trailer) -- Counts.decode
+            local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
+            if not rules then return nil end
+            local counts = {}
+            for limitText in string.gmatch(rules, '[^;]+') do
+              local rule = string.match(limitText, '[^=~]*$')
+              local limit = F[176](rule) or F[177](rule) -- createKnownLimit, createUnknownLimit
+              if limit then F[174](limit, limitText) end -- setIdentity
+              if not limit or #counts == 64 then return nil end
+              local width = limit.algorithm.width
+              local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
+              if not state then return nil end
+              stateAt = stateAt + 8 * width
+              if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
+              counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
+            end
+            local limits, states = F[138](counts) -- listLimitsAndStates
+            F[73](limits, states, trailer) -- StoredSpans.readAll
+            return counts, stateAt
+          end
+        end
+      elseif n <= 142 then
+        if n <= 140 then
+          F[140] = function(counts) -- Counts.encode
+            local texts, numbers = {}, ''
+            for index, count in ipairs(counts) do
+              texts[index] = count.limit.text
+              numbers = numbers .. pack(F[101](#count.state), unpack(count.state)) -- Numbers.formatOf
+            end
+            local limits, states = F[138](counts) -- listLimitsAndStates
+            return F[74](table.concat(texts, ';') .. '|' .. numbers, limits, states, false) -- StoredSpans.appendAll
+          end
+        elseif n <= 141 then
+          F[141] = function(count) -- Counts.endOf
+            local limit = count.limit
+            if not limit.kind then return now end
+            local endOf = limit.hasSpans and F[55] or limit.algorithm.unusedFrom -- SlidingWindow.endOf
+            return math.max(endOf(limit, count.state), now)
+          end
+        else
+          F[142] = function(count) -- Counts.usedOf
             local limit = count.limit
             if not limit.kind or limit.kind == 'concurrency' then
               return 0
             elseif limit.kind == 'sliding-log' then
               return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
             elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-            local copy = { unpack(count.state) }
+            local copy = F[91](count.state) -- Algorithms.copyState
             limit.algorithm.advance(limit, copy)
             return limit.algorithm.consumed(limit, copy)
           end
-        elseif n <= 110 then
-          F[110] = function(merged) -- Counts.mergedUnits
-            if now >= merged.ends then
-              return 0
-            elseif now <= merged.from then return merged.units end
-            return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
-          end
-        else
-          F[111] = function(merged, count) -- mergeCount
-            local ends = F[108](count) -- Counts.endOf
-            local from = count.limit.kind == 'bucket' and now or ends
-            return { units = math.max(F[110](merged), F[109](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
-          end
         end
-      elseif n <= 115 then
-        if n <= 113 then
-          if n <= 112 then
-            F[112] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[108](count) -- Counts.endOf
-            end
-          else
-            F[113] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
-              local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[78](...) } -- Records.fromArguments
-              if hold then
-                local periodStart, ttlUs = unpack(hold)
-                options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
+      elseif n <= 143 then
+        F[143] = function(merged) -- Counts.mergedUnits
+          if now >= merged.ends then
+            return 0
+          elseif now <= merged.from then return merged.units end
+          return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
+        end
+      elseif n <= 144 then
+        F[144] = function(merged, count) -- mergeCount
+          local ends = F[141](count) -- Counts.endOf
+          local from = count.limit.kind == 'bucket' and now or ends
+          return { units = math.max(F[143](merged), F[142](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+        end
+      else
+        F[145] = function(count) -- mergeRankOf
+          return count.limit.kind == 'concurrency' and 2 ^ 53 or F[141](count) -- Counts.endOf
+        end
+      end
+    elseif n <= 167 then
+      if n <= 156 then
+        if n <= 150 then
+          if n <= 147 then
+            if n <= 146 then
+              F[146] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+                local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
+                local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[110](...) } -- Records.fromArguments
+                if hold then
+                  local periodStart, ttlUs = unpack(hold)
+                  options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
+                end
+                return options
               end
-              return options
-            end
-          end
-        elseif n <= 114 then
-          F[114] = function(parts, ...) -- Give.run
-            local options = F[113](...) -- readOptions
-            local record, units = options.record, parts[1].cost
-            local isRollback = options.takeRecordPosition ~= false
-            if isRollback then
-              do
-                local position = options.takeRecordPosition
-                local deniedUs = options.deniedUs
-                local record2, record_ends = nil
-                repeat
-                  local value = values[position]
-                  if not value then
-                    record2, record_ends = nil
-                    break
-                  end
-                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                    record2, record_ends = nil
-                    break
-                  end
-                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                    record2, record_ends = nil
-                    break
-                  end
-                  local missingBytes = partsAt + partsBytes - (#value + 1)
-                  if missingBytes % 8 ~= 0 then
-                    record2, record_ends = nil
-                    break
-                  end
-                  if missingBytes ~= 0 then partsAt = #value + 1 end
-                  record2, record_ends = true, ends
-                until true
-                if record2 then F[82](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
-              end
-            end
-            if record and F[94](parts, record) then return end -- Answers.repeatRecorded
-            local position = parts[1].position
-            local key = changed[position] or F[3](position, false) -- KeyReader.read
-            changed[position] = key
-            local isGiven
-            repeat
-              local receipt = options.receipt
-              local ledger = key.ledger and F[16](key) -- Ledger.open
-              if ledger and receipt.takenAt <= ledger.resetAt then
-                isGiven = false
-                break
-              end
-              for index = 1, #key.limits do
-                local limit, state = key.limits[index], key.states[index]
-                local given = receipt.lacking and units - receipt.lacking[index] or units
-                local mark = receipt.marks and receipt.marks[index]
-                limit.algorithm.advance(limit, state)
-                if given > 0 and ledger and limit.isTokenBucket then
+            else
+              F[147] = function(parts, ...) -- Give.run
+                local options = F[146](...) -- readOptions
+                local record, units = options.record, parts[1].cost
+                local isRollback = options.takeRecordPosition ~= false
+                if isRollback then
                   do
-                    local takenAt = receipt.takenAt
-                    local limit2, state2 = key.limits[index], key.states[index]
-                    local refunds = key.ledger.refunds and key.ledger.refunds[index]
-                    local fullAt = state2[1] > now and state2[1] or now
-                    local newestMark = refunds and F[131](refunds, fullAt) or fullAt -- Refunds.positionOf
-                    local returnsAt
+                    local position = options.takeRecordPosition
+                    local deniedUs = options.deniedUs
+                    local record2, record_ends = nil
                     repeat
-                      if mark and refunds then
-                        local instant = mark - refunds.baseSum
-                        for index2, refundPosition in ipairs(refunds.positions) do
-                          if refundPosition > mark then break end
-                          instant = instant - refunds.sizes[index2]
-                        end
-                        returnsAt = instant
+                      local value = values[position]
+                      if not value then
+                        record2, record_ends = nil
                         break
                       end
-                      returnsAt = mark or takenAt
+                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                        record2, record_ends = nil
+                        break
+                      end
+                      if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                        record2, record_ends = nil
+                        break
+                      end
+                      local missingBytes = partsAt + partsBytes - (#value + 1)
+                      if missingBytes % 8 ~= 0 then
+                        record2, record_ends = nil
+                        break
+                      end
+                      if missingBytes ~= 0 then partsAt = #value + 1 end
+                      record2, record_ends = true, ends
                     until true
-                    local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                    if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                      local hasMark = mark and mark ~= 2 ^ 1024
-                      key.ledger.refunds = key.ledger.refunds or F[135](key, '') -- Refunds.decode
+                    if record2 then F[114](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                  end
+                end
+                if record and F[126](parts, record) then return end -- Answers.repeatRecorded
+                local position = parts[1].position
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
+                changed[position] = key
+                local isGiven
+                repeat
+                  local receipt = options.receipt
+                  local ledger = key.ledger and F[16](key) -- Ledger.open
+                  if ledger and receipt.takenAt <= ledger.resetAt then
+                    isGiven = false
+                    break
+                  end
+                  for index = 1, #key.limits do
+                    local limit, state = key.limits[index], key.states[index]
+                    local given = receipt.lacking and units - receipt.lacking[index] or units
+                    local mark = receipt.marks and receipt.marks[index]
+                    limit.algorithm.advance(limit, state)
+                    if given > 0 and ledger and limit.isTokenBucket then
                       do
-                        local refunds2 = key.ledger.refunds[index]
-                        local position2 = hasMark and mark or newestMark - givenUs
-                        local positions, sizes = refunds2.positions, refunds2.sizes
-                        local index2 = 1
-                        while positions[index2] and positions[index2] <= position2 do
-                          index2 = index2 + 1
-                        end
-                        table.insert(positions, index2, position2)
-                        table.insert(sizes, index2, givenUs)
-                        while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                          refunds2.baseSum = refunds2.baseSum + sizes[1]
-                          table.remove(positions, 1)
-                          table.remove(sizes, 1)
-                        end
-                        if #positions > 64 then
-                          do
-                            local nearest = 2
-                            for index3 = 3, #positions do
-                              if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                        local takenAt = receipt.takenAt
+                        local limit2, state2 = key.limits[index], key.states[index]
+                        local refunds = key.ledger.refunds and key.ledger.refunds[index]
+                        local fullAt = state2[1] > now and state2[1] or now
+                        local newestMark = refunds and F[164](refunds, fullAt) or fullAt -- Refunds.positionOf
+                        local returnsAt
+                        repeat
+                          if mark and refunds then
+                            local instant = mark - refunds.baseSum
+                            for index2, refundPosition in ipairs(refunds.positions) do
+                              if refundPosition > mark then break end
+                              instant = instant - refunds.sizes[index2]
                             end
-                            sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                            table.remove(positions, nearest)
-                            table.remove(sizes, nearest)
+                            returnsAt = instant
+                            break
+                          end
+                          returnsAt = mark or takenAt
+                        until true
+                        local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                        if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                          local hasMark = mark and mark ~= 2 ^ 1024
+                          key.ledger.refunds = key.ledger.refunds or F[168](key, '') -- Refunds.decode
+                          do
+                            local refunds2 = key.ledger.refunds[index]
+                            local position2 = hasMark and mark or newestMark - givenUs
+                            local positions, sizes = refunds2.positions, refunds2.sizes
+                            local index2 = 1
+                            while positions[index2] and positions[index2] <= position2 do
+                              index2 = index2 + 1
+                            end
+                            table.insert(positions, index2, position2)
+                            table.insert(sizes, index2, givenUs)
+                            while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                              refunds2.baseSum = refunds2.baseSum + sizes[1]
+                              table.remove(positions, 1)
+                              table.remove(sizes, 1)
+                            end
+                            if #positions > 64 then
+                              do
+                                local nearest = 2
+                                for index3 = 3, #positions do
+                                  if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                                end
+                                sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                                table.remove(positions, nearest)
+                                table.remove(sizes, nearest)
+                              end
+                            end
                           end
                         end
                       end
-                    end
+                    elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
                   end
-                elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
-              end
-              isGiven = true
-            until true
-            if isGiven and options.hold then
-              do
-                local reservation = options.hold
-                local addedUnits = -units
-                local ledger = key.ledger or F[16](key) -- Ledger.open
-                local entries, isHeld
-                repeat
-                  local entries2 = ledger.entries
-                  local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
-                  local ownUnits, kept, otherHolds = addedUnits, '', 0
-                  for offset = 1, #entries2, 40 do
-                    local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                    local isHold = name == '        '
-                    if isHold and ends == ownEnd and periodStart == reservation.periodStart then
-                      ownUnits = ownUnits + units2
-                    elseif not isHold or ends > now then
-                      kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                      otherHolds = otherHolds + (isHold and 1 or 0)
-                    end
-                  end
-                  if ownUnits <= 0 or otherHolds >= 128 then
-                    entries, isHeld = kept, false
-                    break
-                  end
-                  entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
+                  isGiven = true
                 until true
-                ledger.entries = entries
-                if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
-              end
-            end
-            do
-              local item = isGiven and 1 or 0
-              length = length + 1
-              items[length] = item
-            end
-            local answerAt = length + 1
-            F[20](parts) -- Answers.pushStates
-            if record then
-              local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
-              F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
-            end
-          end
-        else
-          F[115] = function(key, limit, state) -- levelOf
-            local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[63](key, since), 0) -- Holds.heldUnits
-          end
-        end
-      elseif n <= 117 then
-        if n <= 116 then
-          F[116] = function(parts) -- Levels.ofParts
-            local levels = nil
-            for _2, part in ipairs(parts) do
-              if byKey[part.position].hasThresholds then
-                local key = F[21](part.position) -- Keys.forPeek
-                F[5](key, 0) -- KeyState.peek
-                levels = levels or {}
-                for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[115](key, limit, key.states[index]) -- levelOf
+                if isGiven and options.hold then
+                  do
+                    local reservation = options.hold
+                    local addedUnits = -units
+                    local ledger = key.ledger or F[16](key) -- Ledger.open
+                    local entries, isHeld
+                    repeat
+                      local entries2 = ledger.entries
+                      local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+                      local ownUnits, kept, otherHolds = addedUnits, '', 0
+                      for offset = 1, #entries2, 40 do
+                        local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                        local isHold = name == '        '
+                        if isHold and ends == ownEnd and periodStart == reservation.periodStart then
+                          ownUnits = ownUnits + units2
+                        elseif not isHold or ends > now then
+                          kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                          otherHolds = otherHolds + (isHold and 1 or 0)
+                        end
+                      end
+                      if ownUnits <= 0 or otherHolds >= 128 then
+                        entries, isHeld = kept, false
+                        break
+                      end
+                      entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
+                    until true
+                    ledger.entries = entries
+                    if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
+                  end
+                end
+                do
+                  local item = isGiven and 1 or 0
+                  length = length + 1
+                  items[length] = item
+                end
+                local answerAt = length + 1
+                F[20](parts) -- Answers.pushStates
+                if record then
+                  local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
+                  F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
                 end
               end
             end
-            return levels
-          end
-        else
-          F[117] = function(before, after) -- Levels.push
-            length = length + 1
-            items[length] = '!'
-            for _2, level in ipairs(before) do
-              length = length + 1
-              items[length] = level
+          elseif n <= 148 then
+            F[148] = function(key, limit, state) -- levelOf
+              local since = limit.algorithm.hasPeriods and state[1] or 0
+              return math.max(limit.algorithm.consumed(limit, state) - F[95](key, since), 0) -- Holds.heldUnits
             end
-            for _2, level in ipairs(after) do
-              length = length + 1
-              items[length] = level
-            end
-          end
-        end
-      elseif n <= 118 then
-        F[118] = function(choice) -- Metadata.forChoice
-          return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
-        end
-      elseif n <= 119 then
-        F[119] = function(key) -- unshare
-          if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
-          return key.metadata
-        end
-      else
-        F[120] = function(key) -- readBlockAndInactive
-          local value = key.value
-          local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
-          if not head then return nil end
-          local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
-          if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-          local metadata = F[119](key) -- unshare
-          if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
-          if inactiveUntil > now then
-            metadata.inactiveUntil = inactiveUntil
-            metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
-          end
-          return 33 + textBytes + 1
-        end
-      end
-    elseif n <= 138 then
-      if n <= 129 then
-        if n <= 124 then
-          if n <= 122 then
-            if n <= 121 then
-              F[121] = function(key) -- Metadata.loadInactive
-                local metadata = F[119](key) -- unshare
-                if not metadata.inactive then
-                  local text = metadata.inactiveText
-                  local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
-                  local units, from, ends = unpack(merged)
-                  metadata.merged = { units = units, from = from, ends = ends }
-                  metadata.inactive = F[106](text, 25, key.name) or {} -- Counts.decode
-                end
-                return metadata.inactive, metadata.merged
-              end
-            else
-              F[122] = function(key) -- Metadata.encodeHeader
-                local metadata, policy = key.metadata, key.policy
-                local header = policy.header
-                if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
-                if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
-                local text
-                repeat
-                  local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
-                  if not isLoaded then
-                    text = metadata.inactiveText
-                    break
+          elseif n <= 149 then
+            F[149] = function(parts) -- Levels.ofParts
+              local levels = nil
+              for _2, part in ipairs(parts) do
+                if byKey[part.position].hasThresholds then
+                  local key = F[21](part.position) -- Keys.forPeek
+                  F[5](key, 0) -- KeyState.peek
+                  levels = levels or {}
+                  for index, limit in ipairs(key.limits) do
+                    levels[#levels + 1] = F[148](key, limit, key.states[index]) -- levelOf
                   end
-                  local merged = metadata.merged
-                  text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[107](metadata.inactive) -- Counts.encode
-                until true
-                local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
-                return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
+                end
               end
-            end
-          elseif n <= 123 then
-            F[123] = function(key, blockUs) -- Metadata.block
-              local metadata = F[119](key) -- unshare
-              if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+              return levels
             end
           else
-            F[124] = function(key) -- Metadata.storeChoice
+            F[150] = function(before, after) -- Levels.push
+              length = length + 1
+              items[length] = '!'
+              for _2, level in ipairs(before) do
+                length = length + 1
+                items[length] = level
+              end
+              for _2, level in ipairs(after) do
+                length = length + 1
+                items[length] = level
+              end
+            end
+          end
+        elseif n <= 153 then
+          if n <= 151 then
+            F[151] = function(choice) -- Metadata.forChoice
+              return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
+            end
+          elseif n <= 152 then
+            F[152] = function(key) -- unshare
+              if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
+              return key.metadata
+            end
+          else
+            F[153] = function(key) -- readBlockAndInactive
+              local value = key.value
+              local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
+              if not head then return nil end
+              local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
+              if textBytes % 1 ~= 0 or textBytes > #value then return nil end
+              local metadata = F[152](key) -- unshare
+              if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
+              if inactiveUntil > now then
+                metadata.inactiveUntil = inactiveUntil
+                metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
+              end
+              return 33 + textBytes + 1
+            end
+          end
+        elseif n <= 154 then
+          F[154] = function(key) -- Metadata.loadInactive
+            local metadata = F[152](key) -- unshare
+            if not metadata.inactive then
+              local text, trailer = F[72](metadata.inactiveText) -- StoredSpans.split
+              local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
+              local units, from, ends = unpack(merged)
+              metadata.merged = { units = units, from = from, ends = ends }
+              metadata.inactive = F[139](text, 25, key.name, trailer) or {} -- Counts.decode
+            end
+            return metadata.inactive, metadata.merged
+          end
+        elseif n <= 155 then
+          F[155] = function(key) -- Metadata.encodeHeader
+            local metadata, policy = key.metadata, key.policy
+            local header = policy.header
+            if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
+            if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
+            local text
+            repeat
+              local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
+              if not isLoaded then
+                text = metadata.inactiveText
+                break
+              end
+              local merged = metadata.merged
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[140](metadata.inactive) -- Counts.encode
+            until true
+            local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
+            return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
+          end
+        else
+          F[156] = function(key, blockUs) -- Metadata.block
+            local metadata = F[152](key) -- unshare
+            if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+          end
+        end
+      elseif n <= 161 then
+        if n <= 158 then
+          if n <= 157 then
+            F[157] = function(key) -- Metadata.storeChoice
               if key.metadata.isShared then
                 key.metadata = key.policy.metadata
               else
                 key.metadata.choice = key.policy.choice
               end
             end
-          end
-        elseif n <= 126 then
-          if n <= 125 then
-            F[125] = function(fields) -- OldestWaiters.decodeWaiter
+          else
+            F[158] = function(fields) -- OldestWaiters.decodeWaiter
               local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
               local queues = {}
               for index = 4, #fields, 2 do
@@ -3806,202 +4520,201 @@ if nextKey or list and list[commandAt] then
               end
               return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
             end
-          else
-            F[126] = function(queue) -- readOldest
-              local value = queue.entryPosition and values[queue.entryPosition]
-              if not value or #value < 24 then return nil end
-              local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
-              local isCurrent = ends > now and ends <= now + 10000000 + 250000
-              if not isCurrent then return nil end
-              return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
-            end
           end
-        elseif n <= 127 then
-          F[127] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-            local oldest = F[126](waiter.queues[keyIndex]) -- readOldest
+        elseif n <= 159 then
+          F[159] = function(queue) -- readOldest
+            local value = queue.entryPosition and values[queue.entryPosition]
+            if not value or #value < 24 then return nil end
+            local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
+            local isCurrent = ends > now and ends <= now + 10000000 + 250000
+            if not isCurrent then return nil end
+            return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
+          end
+        elseif n <= 160 then
+          F[160] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+            local oldest = F[159](waiter.queues[keyIndex]) -- readOldest
             return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
           end
-        elseif n <= 128 then
-          F[128] = function(oldLimit, mark, limit) -- carryMark
-            if not F[148](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+        else
+          F[161] = function(oldLimit, mark, limit) -- carryMark
+            if not F[181](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
             local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
             return hasMoved and -mark or mark
           end
-        else
-          F[129] = function(baseSum) -- createRefunds
+        end
+      elseif n <= 164 then
+        if n <= 162 then
+          F[162] = function(baseSum) -- createRefunds
             return { baseSum = baseSum, positions = {}, sizes = {} }
           end
-        end
-      elseif n <= 133 then
-        if n <= 131 then
-          if n <= 130 then
-            F[130] = function(refunds) -- totalOf
-              local total = refunds.baseSum
-              for index = 1, #refunds.sizes do
-                total = total + refunds.sizes[index]
-              end
-              return total
+        elseif n <= 163 then
+          F[163] = function(refunds) -- totalOf
+            local total = refunds.baseSum
+            for index = 1, #refunds.sizes do
+              total = total + refunds.sizes[index]
             end
-          else
-            F[131] = function(refunds, instant) -- Refunds.positionOf
-              return instant + F[130](refunds) -- totalOf
-            end
-          end
-        elseif n <= 132 then
-          F[132] = function(refunds, fullAt) -- Refunds.issueMark
-            local position = F[131](refunds, fullAt) -- Refunds.positionOf
-            local lastPosition = refunds.positions[#refunds.positions]
-            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[130](refunds), {}, {} end -- totalOf
-            return position
+            return total
           end
         else
-          F[133] = function(policy) -- rulesIdOf
-            policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
-            return policy.rulesId
+          F[164] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[163](refunds) -- totalOf
           end
         end
-      elseif n <= 135 then
-        if n <= 134 then
-          F[134] = function(numbers) -- splitByLimit
-            local byLimit, at = {}, 1
-            while true do
-              local baseSum, count = numbers[at], numbers[at + 1]
-              if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
-              at = at + 2
-              local refunds = F[129](baseSum) -- createRefunds
-              for index = 1, count do
-                refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
-                at = at + 2
-              end
-              byLimit[#byLimit + 1] = refunds
-            end
-          end
-        else
-          F[135] = function(key, text) -- Refunds.decode
-            local count = (#text - 8) / 8
-            local stored = F[134](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[133](key.policy) then return stored end -- rulesIdOf
-            local limitCount = #key.limits
-            local largest = 0
-            for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[130](refunds)) -- totalOf
-            end
-            local byLimit = {}
-            for index = 1, limitCount do
-              byLimit[index] = F[129](largest) -- createRefunds
-            end
-            return byLimit
-          end
+      elseif n <= 165 then
+        F[165] = function(refunds, fullAt) -- Refunds.issueMark
+          local position = F[164](refunds, fullAt) -- Refunds.positionOf
+          local lastPosition = refunds.positions[#refunds.positions]
+          if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[163](refunds), {}, {} end -- totalOf
+          return position
         end
-      elseif n <= 136 then
-        F[136] = function(byLimit, policy) -- Refunds.encode
-          local text, hasAny = '', false
-          for _2, refunds in ipairs(byLimit) do
-            local numbers = { refunds.baseSum, #refunds.positions }
-            for index, position in ipairs(refunds.positions) do
-              numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
-            end
-            text = text .. pack(F[68](#numbers), unpack(numbers)) -- Numbers.formatOf
-            hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
-          end
-          return hasAny and F[133](policy) .. text or '' -- rulesIdOf
-        end
-      elseif n <= 137 then
-        F[137] = function(limit, state, clearsPrevious) -- clearLimit
-          if limit.keepsPrevious and not clearsPrevious then
-            if now < state[6] then F[22](state) end -- freeEarlier
-            if now < state[3] then state[2] = state[5] end
-            local ends = limit.algorithm.unusedFrom(limit, state)
-            if ends > now then return ends end
-          end
-          for number = 1, #state do
-            state[number] = 0
-          end
-          return nil
+      elseif n <= 166 then
+        F[166] = function(policy) -- rulesIdOf
+          policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
+          return policy.rulesId
         end
       else
-        F[138] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
-          if onlyLimit then
-            do
-              local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- KeyReader.read
-              changed[position] = key
-              local limit = key.limits[onlyLimit]
-              F[137](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-              if limit.entries then F[60](limit.entries) end -- Entries.delete
+        F[167] = function(numbers) -- splitByLimit
+          local byLimit, at = {}, 1
+          while true do
+            local baseSum, count = numbers[at], numbers[at + 1]
+            if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
+            at = at + 2
+            local refunds = F[162](baseSum) -- createRefunds
+            for index = 1, count do
+              refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
+              at = at + 2
             end
-          else
-            do
-              local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- KeyReader.read
-              changed[position] = key
-              local ledger = F[16](key) -- Ledger.open
-              ledger.resetAt = now
-              ledger.entries = ''
-              ledger.ends = math.max(ledger.ends, now + 86400000000)
-              values[position], changed[position] = false, nil
-              local key2 = changed[position] or F[3](position, false) -- KeyReader.read
-              changed[position] = key2
-              key2.ledger = ledger
-              if not clearsPrevious then
-                do
-                  local inactive = F[121](key2) -- Metadata.loadInactive
-                  local oldInactive = F[121](key) -- Metadata.loadInactive
-                  for _2, count in ipairs(oldInactive) do
-                    local totalUntil = count.limit.keepsPrevious and F[137](count.limit, count.state) -- clearLimit
-                    if totalUntil then
-                      inactive[#inactive + 1] = count
-                      key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
-                    end
-                  end
-                  local hasTotal = #inactive > 0
-                  for index, limit in ipairs(key.limits) do
-                    local totalUntil = F[137](limit, key.states[index]) -- clearLimit
-                    hasTotal = hasTotal or totalUntil ~= nil
-                  end
-                  if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
-                end
-              end
-              call('DEL', key2.name)
-            end
+            byLimit[#byLimit + 1] = refunds
           end
-          length = length + 1
-          items[length] = 1
-          F[20](parts) -- Answers.pushStates
         end
       end
-    elseif n <= 147 then
-      if n <= 142 then
-        if n <= 140 then
-          if n <= 139 then
-            F[139] = function(durationUs) -- formatDuration
-              local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
-              for _2, unit in ipairs(units) do
-                local name, unitUs = unpack(unit)
-                if durationUs % unitUs == 0 then return durationUs / unitUs .. name end
+    elseif n <= 178 then
+      if n <= 172 then
+        if n <= 169 then
+          if n <= 168 then
+            F[168] = function(key, text) -- Refunds.decode
+              local count = (#text - 8) / 8
+              local stored = F[167](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+              if #stored == #key.limits and string.sub(text, 1, 8) == F[166](key.policy) then return stored end -- rulesIdOf
+              local limitCount = #key.limits
+              local largest = 0
+              for _2, refunds in ipairs(stored) do
+                largest = math.max(largest, F[163](refunds)) -- totalOf
               end
-              return nil
+              local byLimit = {}
+              for index = 1, limitCount do
+                byLimit[index] = F[162](largest) -- createRefunds
+              end
+              return byLimit
             end
           else
-            F[140] = function(limit) -- impliedId
-              if limit.kind == 'calendar-window' then
-                return F[25](limit.rule) -- CalendarWindow.impliedId
-              elseif limit.kind == 'bucket' then
-                return '/1s'
-              elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[139](limit.windowUs) or limit.rule) -- formatDuration
+            F[169] = function(byLimit, policy) -- Refunds.encode
+              local text, hasAny = '', false
+              for _2, refunds in ipairs(byLimit) do
+                local numbers = { refunds.baseSum, #refunds.positions }
+                for index, position in ipairs(refunds.positions) do
+                  numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
+                end
+                text = text .. pack(F[101](#numbers), unpack(numbers)) -- Numbers.formatOf
+                hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
+              end
+              return hasAny and F[166](policy) .. text or '' -- rulesIdOf
             end
           end
-        elseif n <= 141 then
-          F[141] = function(limit, text) -- setIdentity
+        elseif n <= 170 then
+          F[170] = function(limit, state, clearsPrevious) -- clearLimit
+            if limit.keepsPrevious and not clearsPrevious then
+              if now < state[6] then F[22](state) end -- freeEarlier
+              if now < state[3] then state[2] = state[5] end
+              local ends = limit.algorithm.unusedFrom(limit, state)
+              if ends > now then return ends end
+            end
+            for number = 1, #state do
+              state[number] = 0
+            end
+            if limit.hasSpans then F[61](state) end -- KeySpans.clear
+            return nil
+          end
+        elseif n <= 171 then
+          F[171] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+            if onlyLimit then
+              do
+                local position = parts[1].position
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
+                changed[position] = key
+                local limit = key.limits[onlyLimit]
+                F[170](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+                if limit.entries then F[92](limit.entries) end -- Entries.delete
+              end
+            else
+              do
+                local position = parts[1].position
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
+                changed[position] = key
+                local ledger = F[16](key) -- Ledger.open
+                ledger.resetAt = now
+                ledger.entries = ''
+                ledger.ends = math.max(ledger.ends, now + 86400000000)
+                values[position], changed[position] = false, nil
+                local key2 = changed[position] or F[3](position, false) -- KeyReader.read
+                changed[position] = key2
+                key2.ledger = ledger
+                if not clearsPrevious then
+                  do
+                    local inactive = F[154](key2) -- Metadata.loadInactive
+                    local oldInactive = F[154](key) -- Metadata.loadInactive
+                    for _2, count in ipairs(oldInactive) do
+                      local totalUntil = count.limit.keepsPrevious and F[170](count.limit, count.state) -- clearLimit
+                      if totalUntil then
+                        inactive[#inactive + 1] = count
+                        key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
+                      end
+                    end
+                    local hasTotal = #inactive > 0
+                    for index, limit in ipairs(key.limits) do
+                      local totalUntil = F[170](limit, key.states[index]) -- clearLimit
+                      hasTotal = hasTotal or totalUntil ~= nil
+                    end
+                    if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
+                  end
+                end
+                call('DEL', key2.name)
+              end
+            end
+            length = length + 1
+            items[length] = 1
+            F[20](parts) -- Answers.pushStates
+          end
+        else
+          F[172] = function(durationUs) -- formatDuration
+            local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
+            for _2, unit in ipairs(units) do
+              local name, unitUs = unpack(unit)
+              if durationUs % unitUs == 0 then return durationUs / unitUs .. name end
+            end
+            return nil
+          end
+        end
+      elseif n <= 175 then
+        if n <= 173 then
+          F[173] = function(limit) -- impliedId
+            if limit.kind == 'calendar-window' then
+              return F[25](limit.rule) -- CalendarWindow.impliedId
+            elseif limit.kind == 'bucket' then
+              return '/1s'
+            elseif limit.kind == 'concurrency' then return '/concurrency' end
+            return '/' .. (limit.windowUs and F[172](limit.windowUs) or limit.rule) -- formatDuration
+          end
+        elseif n <= 174 then
+          F[174] = function(limit, text) -- setIdentity
             limit.text = text
             limit.needsSameId = string.sub(text, 1, 1) == '~'
             limit.countId = limit.needsSameId and string.sub(text, 2) or text
             limit.rule = string.match(limit.countId, '[^=]*$')
-            limit.id = string.match(limit.countId, '^(.*)=') or F[140](limit) -- impliedId
+            limit.id = string.match(limit.countId, '^(.*)=') or F[173](limit) -- impliedId
           end
         else
-          F[142] = function(rule, pattern) -- numbersIn
+          F[175] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -4010,60 +4723,58 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         end
-      elseif n <= 144 then
-        if n <= 143 then
-          F[143] = function(rule) -- createKnownLimit
-            local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
-            local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[142]) -- numbersIn
-            if not arguments then return nil end
-            local limit = algorithm.create(0, unpack(arguments))
-            limit.algorithm = algorithm
-            return limit
-          end
-        else
-          F[144] = function(rule) -- createUnknownLimit
-            local width = string.match(rule, '^(%d%d?)%l')
-            if not width then return nil end
-            hasSkippedCount = true
-            return { algorithm = { width = tonumber(width), mark = 1 } }
-          end
+      elseif n <= 176 then
+        F[176] = function(rule) -- createKnownLimit
+          local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
+          local algorithm = F[7](code) -- Algorithms.find
+          local arguments = algorithm and algorithm.parseRule(rule, F[175]) -- numbersIn
+          if not arguments then return nil end
+          local limit = algorithm.create(0, unpack(arguments))
+          limit.algorithm = algorithm
+          return limit
         end
-      elseif n <= 145 then
-        F[145] = function(policy) -- Rules.nameLimits
+      elseif n <= 177 then
+        F[177] = function(rule) -- createUnknownLimit
+          local width = string.match(rule, '^(%d%d?)%l')
+          if not width then return nil end
+          hasSkippedCount = true
+          return { algorithm = { width = tonumber(width), mark = 1 } }
+        end
+      else
+        F[178] = function(policy) -- Rules.nameLimits
           if policy.limits[1].rule then return end
           local nextText = string.gmatch(policy.rules, '[^;]+')
           for _2, limit in ipairs(policy.limits) do
-            F[141](limit, nextText()) -- setIdentity
+            F[174](limit, nextText()) -- setIdentity
           end
-        end
-      elseif n <= 146 then
-        F[146] = function(limit) -- familyOf
-          if limit.kind == 'bucket' then
-            return 'bucket'
-          elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
-            return limit.windowUs
-          elseif limit.kind == 'calendar-window' then return F[25](limit.rule) end -- CalendarWindow.impliedId
-          return limit.rule
-        end
-      else
-        F[147] = function(first, second) -- SameLimit.hasSameFamily
-          return F[146](first) == F[146](second) -- familyOf, familyOf
         end
       end
-    elseif n <= 151 then
-      if n <= 149 then
-        if n <= 148 then
-          F[148] = function(first, second) -- SameLimit.hasSamePace
-            return F[147](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+    elseif n <= 183 then
+      if n <= 180 then
+        if n <= 179 then
+          F[179] = function(limit) -- familyOf
+            if limit.kind == 'bucket' then
+              return 'bucket'
+            elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
+              return limit.windowUs
+            elseif limit.kind == 'calendar-window' then return F[25](limit.rule) end -- CalendarWindow.impliedId
+            return limit.rule
           end
         else
-          F[149] = function(limit) -- hasName
-            return not find(limit.id, '/', 1, true)
+          F[180] = function(first, second) -- SameLimit.hasSameFamily
+            return F[179](first) == F[179](second) -- familyOf, familyOf
           end
         end
-      elseif n <= 150 then
-        F[150] = function(oldCounts, limits) -- countUses
+      elseif n <= 181 then
+        F[181] = function(first, second) -- SameLimit.hasSamePace
+          return F[180](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+        end
+      elseif n <= 182 then
+        F[182] = function(limit) -- hasName
+          return not find(limit.id, '/', 1, true)
+        end
+      else
+        F[183] = function(oldCounts, limits) -- countUses
           local byId, byUnit = {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             byId[limit.id] = (byId[limit.id] or 0) + 1
@@ -4077,37 +4788,37 @@ if nextKey or list and list[commandAt] then
           end
           return { byId = byId, byUnit = byUnit }
         end
-      else
-        F[151] = function(old, new, uses) -- isSameLimit
+      end
+    elseif n <= 186 then
+      if n <= 184 then
+        F[184] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[149](old) and F[149](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[149](old) or F[149](new)) and F[148](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[182](old) and F[182](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[182](old) or F[182](new)) and F[181](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
-      end
-    elseif n <= 153 then
-      if n <= 152 then
-        F[152] = function(oldCounts, limit, uses) -- findSameCount
+      elseif n <= 185 then
+        F[185] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[151](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[184](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       else
-        F[153] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[150](oldCounts, limits) -- countUses
+        F[186] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[183](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[152](oldCounts, limit, uses) -- findSameCount
-            if count and F[147](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[185](oldCounts, limit, uses) -- findSameCount
+            if count and F[180](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       end
-    elseif n <= 154 then
-      F[154] = function(parts) -- TakeOrCharge.run
+    elseif n <= 187 then
+      F[187] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -4118,8 +4829,8 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[124](key) end -- Metadata.storeChoice
-              F[67](key, part.cost) -- KeyState.charge
+              if key.policy.hasCounts then F[157](key) end -- Metadata.storeChoice
+              F[99](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -4130,11 +4841,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[90](parts) -- Answers.pushPeeks
+          F[122](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 155 then
-      F[155] = function(key, addition) -- Tallies.add
+    elseif n <= 188 then
+      F[188] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4152,17 +4863,17 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[156] = function(parts) -- Usage.run
+      F[189] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[91](key, 0, lastChoice) -- Answers.pushPrefix
+        F[123](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[62](key2) -- Holds.list
+          local holds = F[94](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4207,5 +4918,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 5f4148cf81320e7635fa6280a24b3ad1dc33f086 and "user_script:12", see line 12.
+-- If an error of Redis names the script dc70065fac9cc2e048d752d65472ecc6432c1183 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -15,8 +15,7 @@ import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { hasSameFamily, hasSameId, keptCounts } from "./compare-limits.ts";
 import { type CompiledLimit, isBucket, raise } from "./dispatch.ts";
 import { mergedUnitsAt, withInactive } from "./inactive-counts.ts";
-import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
-import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
+import { chargeSpans, spansOf } from "./spans.ts";
 import { freshState } from "./state/key-state.ts";
 import {
   advanceMetadata,
@@ -139,10 +138,8 @@ function continueCount(count: LimitCount, limit: CompiledLimit, state: State): v
     moveInto(state, withCopiedEntries(count));
   } else if (isBucket(old) && isBucket(limit)) {
     setLevel(limit, state, levelOf(old, oldState));
-  } else if (limit.algorithm === "sliding-window") {
-    fillSlidingWindow(limit, state, entriesOf(oldState));
-  } else if (limit.algorithm === "sliding-log") {
-    fillSlidingLog(limit, state, newestWindow(oldState));
+  } else if (limit.algorithm === "sliding-window" || limit.algorithm === "sliding-log") {
+    chargeSpans(limit, state, spansOf(old, oldState));
   } else if (limit.algorithm === "calendar-window") {
     moveInto(state, count);
     moveCalendarWindow(limit, state);

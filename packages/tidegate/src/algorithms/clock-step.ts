@@ -1,9 +1,9 @@
 // Adapts the state of a key when the wall clock is stepped, as by NTP or an operator. All times are in microseconds.
 //
-// Buckets, logs and permits go by the time that passes, so their instants move with the step. Windows keep to the wall
-// clock, but take their counts along if a step back is undone. Example: at 12:00:30, the clock is stepped back by an
-// hour, and a key uses up the minute from 11:00. When the clock is corrected, that count moves to the minute from
-// 12:00. Otherwise a clock that jumps back and forth would open a new window each time.
+// Buckets, spans, logs and permits go by the time that passes, so their instants move with the step. Windows with a
+// counter keep to the wall clock, but take their counts along if a step back is undone. Example: at 12:00:30, the clock
+// is stepped back by an hour, and a key uses up the minute from 11:00. When the clock is corrected, that count moves to
+// the minute from 12:00. Otherwise a clock that jumps back and forth would open a new window each time.
 
 import { type CalendarWindowLimit, setCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { calendarEndOf } from "./calendar-window/window-state.ts";
@@ -11,6 +11,7 @@ import { followClockConcurrency } from "./concurrency/arithmetic.ts";
 import { advance, type CompiledLimit, windowStart } from "./dispatch.ts";
 import { startsOnRequest } from "./fixed-window/arithmetic.ts";
 import { followClockSlidingLog } from "./sliding-log/arithmetic.ts";
+import { followClockSlidingWindow } from "./sliding-window/arithmetic.ts";
 import type { State } from "./state/state.ts";
 import { followClockTokenBucket } from "./token-bucket/bucket-state.ts";
 import { moveCount, startOfCount } from "./window-count.ts";
@@ -30,8 +31,11 @@ export function followClock(limit: CompiledLimit, state: State, step: ClockStep)
   const { us } = step;
   switch (limit.algorithm) {
     case "fixed-window":
-    case "sliding-window":
       followClockWindow(limit, state, step);
+      break;
+    case "sliding-window":
+      if (limit.hasCounters) followClockWindow(limit, state, step);
+      else followClockSlidingWindow(state, us);
       break;
     case "calendar-window":
       followClockCalendar(limit, state, step);

@@ -49,7 +49,6 @@ function familyOf(limit: CompiledLimit): string {
     case "token-bucket":
     case "leaky-bucket":
       return "bucket";
-    // A small sliding window is counted as a log.
     case "sliding-window":
     case "sliding-log":
       return `sliding ${limit.windowUs}`;

@@ -9,8 +9,8 @@
 //     const mark = markOf(limit, state);       // identifies these units, to give() them back later
 //   }
 //
-// A `cost` is a number of units. A window has only numbers; a log or a concurrency limit also has "entries". Those
-// of a concurrency limit are "permits", which a caller holds until its work ends.
+// A `cost` is a number of units. A state is a few numbers. A log or a concurrency limit also has "entries", and so
+// may a sliding window. Those of a concurrency limit are "permits", which a caller holds until its work ends.
 //
 // All operations expect an advanced state, unless their comment says otherwise. All times are in microseconds.
 
@@ -53,13 +53,25 @@ import {
 } from "./sliding-log/arithmetic.ts";
 import {
   advanceSlidingWindow,
+  chargeSlidingWindow,
   consumedSlidingWindow,
   giveSlidingWindow,
+  lastingSlidingWindow,
+  nextUnitAfterSlidingWindow,
   resetAfterSlidingWindow,
   type SlidingWindowLimit,
-  startSlidingWindow,
+  takeSlidingWindow,
   waitSlidingWindow,
 } from "./sliding-window/arithmetic.ts";
+import {
+  advanceCounters,
+  consumedCounters,
+  giveCounters,
+  resetAfterCounters,
+  startOfWindow,
+  waitCounters,
+} from "./sliding-window/counters.ts";
+import { summaryOf } from "./sliding-window/key-spans.ts";
 import { EntryLog } from "./state/entry-log.ts";
 import { Permits } from "./state/permits.ts";
 import type { State } from "./state/state.ts";
@@ -107,7 +119,16 @@ export function isBucket(limit: CompiledLimit): limit is Extract<CompiledLimit, 
   return limit.algorithm === "token-bucket" || limit.algorithm === "leaky-bucket";
 }
 
-/** Whether the state has entries beside its numbers: a log, or permits. */
+/** Whether a limit is a sliding window with spans. A key gets entries for those only once it needs them. */
+export function hasSpans(
+  limit: CompiledLimit,
+): limit is CompiledLimit & SlidingWindowLimit & Spanned {
+  return limit.algorithm === "sliding-window" && !limit.hasCounters;
+}
+
+type Spanned = { readonly hasCounters?: false };
+
+/** Whether the state always has entries beside its numbers: a log, or permits. */
 export function hasEntries(limit: CompiledLimit): boolean {
   return limit.algorithm === "sliding-log" || isPermits(limit);
 }
@@ -129,7 +150,8 @@ export function advance(limit: CompiledLimit, state: State): void {
       advanceFixedWindow(limit, state);
       break;
     case "sliding-window":
-      advanceSlidingWindow(limit, state);
+      if (limit.hasCounters) advanceCounters(limit, state);
+      else advanceSlidingWindow(limit, state);
       break;
     case "calendar-window":
       advanceCalendarWindow(limit, state);
@@ -154,6 +176,7 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
     case "fixed-window":
       return waitCount(limit, state, cost, windowEnd(limit, state));
     case "sliding-window":
+      if (limit.hasCounters) return waitCounters(limit, state, cost);
       return waitSlidingWindow(limit, state, cost);
     case "sliding-log":
       return waitSlidingLog(limit, state, cost);
@@ -175,9 +198,12 @@ export function take(limit: CompiledLimit, state: State, cost: number, permitId 
       takeTokenBucket(limit, state, cost);
       break;
     case "fixed-window":
-    case "sliding-window":
     case "calendar-window":
       takeCount(state, cost);
+      break;
+    case "sliding-window":
+      if (limit.hasCounters) takeCount(state, cost);
+      else takeSlidingWindow(limit, state, cost);
       break;
     case "sliding-log":
       takeSlidingLog(state, cost);
@@ -200,17 +226,23 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
       break;
     case "fixed-window":
     case "calendar-window":
-    case "sliding-window": {
-      const countable = Math.min(units, MAX_COUNT - consumed(limit, state));
-      takeCount(state, Math.max(countable, 0));
+      chargeCount(limit, state, units);
       break;
-    }
+    case "sliding-window":
+      if (limit.hasCounters) chargeCount(limit, state, units);
+      else chargeSlidingWindow(limit, state, units);
+      break;
     case "sliding-log":
       chargeSlidingLog(limit, state, units);
       break;
     case "concurrency":
       break;
   }
+}
+
+function chargeCount(limit: CompiledLimit, state: State, units: number): void {
+  const countable = Math.min(units, MAX_COUNT - consumed(limit, state));
+  takeCount(state, Math.max(countable, 0));
 }
 
 /** Returns a number by which give() finds the units just taken, such as the start of their window. */
@@ -220,9 +252,10 @@ export function markOf(limit: CompiledLimit, state: State): number {
     case "leaky-bucket":
       return fullAtOf(state);
     case "fixed-window":
-    case "sliding-window":
     case "calendar-window":
       return startOfCount(state);
+    case "sliding-window":
+      return limit.hasCounters ? startOfCount(state) : summaryOf(state).last;
     case "sliding-log":
       return newestTimeOf(state);
     case "concurrency":
@@ -247,7 +280,8 @@ export function give(limit: CompiledLimit, state: State, units: number, mark: nu
       giveCalendarWindow(limit, state, units, mark);
       break;
     case "sliding-window":
-      giveSlidingWindow(limit, state, units, mark);
+      if (limit.hasCounters) giveCounters(limit, state, units, mark);
+      else giveSlidingWindow(limit, state, units, mark);
       break;
     case "sliding-log":
       giveSlidingLog(state, units, mark);
@@ -266,6 +300,7 @@ export function consumed(limit: CompiledLimit, state: State): number {
     case "leaky-bucket":
       return consumedTokenBucket(limit, state);
     case "sliding-window":
+      if (limit.hasCounters) return consumedCounters(limit, state);
       return consumedSlidingWindow(limit, state);
     case "fixed-window":
     case "calendar-window":
@@ -298,6 +333,7 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
     case "fixed-window":
       return countOf(state) > 0 ? windowEnd(limit, state) - state.now : 0;
     case "sliding-window":
+      if (limit.hasCounters) return resetAfterCounters(limit, state);
       return resetAfterSlidingWindow(limit, state);
     case "sliding-log":
       return resetAfterSlidingLog(limit, state);
@@ -308,10 +344,11 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
 
 /**
  * Returns the microseconds until an exhausted sliding window or log has a unit again, and 0 for any other limit. The
- * state need not have the entries of the log.
+ * state need not have its entries.
  */
 export function nextUnitAfterUs(limit: CompiledLimit, state: State): number {
-  if (limit.algorithm === "sliding-window") return waitSlidingWindow(limit, state, 1);
+  if (hasSpans(limit)) return nextUnitAfterSlidingWindow(limit, state);
+  if (limit.algorithm === "sliding-window") return waitCounters(limit, state, 1);
   return limit.algorithm === "sliding-log" ? nextUnitAfterSlidingLog(limit, state) : 0;
 }
 
@@ -320,6 +357,8 @@ export function nextUnitAfterUs(limit: CompiledLimit, state: State): number {
  * this call may advance it.
  */
 export function lasting(limit: CompiledLimit, state: State): number {
+  if (hasSpans(limit)) return lastingSlidingWindow(limit, state);
+
   switch (limit.algorithm) {
     case "concurrency":
       return 0;
@@ -351,7 +390,7 @@ export function raise(limit: CompiledLimit, state: State, used: number): void {
   }
 }
 
-/** Returns the start of the window that contains `now`. A bucket or a log is divided like a sliding window. */
+/** Returns the start of the window that contains `now`. Other limits are divided by their `windowUs`. */
 export function windowStart(limit: CompiledLimit, now: number): number {
   switch (limit.algorithm) {
     case "calendar-window":
@@ -363,13 +402,15 @@ export function windowStart(limit: CompiledLimit, now: number): number {
     case "token-bucket":
     case "leaky-bucket":
     case "concurrency":
-      return startSlidingWindow(limit, now);
+      return startOfWindow(limit, now);
   }
 }
 
 /** Returns the instant at which the window of a limit ends; Infinity if it has no windows. */
-export function windowEnd({ algorithm, windowUs }: CompiledLimit, state: State): number {
-  if (algorithm === "calendar-window") return calendarEndOf(state);
-  const hasEqualWindows = algorithm === "fixed-window" || algorithm === "sliding-window";
-  return hasEqualWindows ? startOfCount(state) + windowUs : Number.POSITIVE_INFINITY;
+export function windowEnd(limit: CompiledLimit, state: State): number {
+  if (limit.algorithm === "calendar-window") return calendarEndOf(state);
+  const hasEqualWindows =
+    limit.algorithm === "fixed-window" ||
+    (limit.algorithm === "sliding-window" && limit.hasCounters);
+  return hasEqualWindows ? startOfCount(state) + limit.windowUs : Number.POSITIVE_INFINITY;
 }

@@ -79,18 +79,7 @@ export function unnamedId(limit: Limit): string {
   return readLimitId({ ...limit, name: undefined });
 }
 
-/**
- * The largest sliding window that is counted as a log. A sliding window estimates, and can deny the last unit to an
- * even caller. Up to this limit, one unit is 5 % or more, while an exact log takes little memory.
- */
-const MAX_LIMIT_AS_LOG = 20;
-
-/** Returns a sliding log in place of a small sliding window, and any other limit as it is. */
-export function logIfSmall(compiled: CompiledLimit): CompiledLimit {
-  const { algorithm, limit, windowUs, name, unit, soft } = compiled;
-  const isSmallWindow = algorithm === "sliding-window" && limit > 0 && limit <= MAX_LIMIT_AS_LOG;
-  if (!isSmallWindow) return compiled;
-
-  const log = DEFINITIONS["sliding-log"].compile({ limit, window: windowUs, name, unit, soft }, {});
-  return { ...compiled, ...log };
+/** Returns a limit as gossip counts it. Nodes cannot add up the spans of a sliding window, so it gets two counters. */
+export function withCounters(limit: CompiledLimit): CompiledLimit {
+  return limit.algorithm === "sliding-window" ? { ...limit, hasCounters: true } : limit;
 }

@@ -15,7 +15,7 @@ import { chargeSpanTokenBucket } from "./token-bucket/arithmetic.ts";
 /** The spans of one key, by limit. Those of a limit are in the order of their ends. */
 export type KeySpans = readonly (readonly Span[])[];
 
-/** Returns the units in use, without permits. They are an estimate for a log whose entries the store has left out. */
+/** Returns the units in use, without permits. They are an estimate if the store has left out the entries. */
 export function spansOf(limit: CompiledLimit, state: State): Span[] {
   switch (limit.algorithm) {
     case "concurrency":
@@ -61,8 +61,7 @@ function chargeSpan(limit: CompiledLimit, state: State, span: Span): number {
     case "fixed-window":
       return chargeSpanFixedWindow(limit, state, span);
     case "sliding-window":
-      // A soft window denies nobody, so it can count everything.
-      return chargeSpanSlidingWindow(limit, state, span, takesDebt(limit) || limit.soft);
+      return chargeSpanSlidingWindow(limit, state, span);
     case "calendar-window":
       return chargeSpanCalendarWindow(limit, state, span);
     case "sliding-log":

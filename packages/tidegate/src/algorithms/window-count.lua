@@ -1,4 +1,4 @@
--- The operations that fixed, sliding and calendar windows share in Redis. Twin of window-count.ts.
+-- The operations that fixed and calendar windows share in Redis. Twin of window-count.ts.
 -- They are members of those algorithms (stores/redis/lua/algorithms.lua), so each receives a limit that it ignores.
 
 local WindowCount = {}
@@ -25,9 +25,9 @@ function WindowCount.charge(_limit, state, units)
   state[COUNT] = math.max(state[COUNT], capped)
 end
 
--- The count stops at `maxCount`. Returns the units that were added.
-function WindowCount.takeUpTo(state, units, maxCount)
-  local added = math.max(math.min(units, maxCount - state[COUNT]), 0)
+-- The count stops at MAX_COUNT. Returns the units that were added.
+function WindowCount.takeUpTo(state, units)
+  local added = math.max(math.min(units, WindowCount.MAX_COUNT - state[COUNT]), 0)
   state[COUNT] = state[COUNT] + added
   return added
 end

@@ -1,5 +1,5 @@
-// The counter that fixed, calendar and sliding windows share: the units that a key has taken in one window. Each of
-// these algorithms decides by itself when that window ends. Lua twin: window-count.lua.
+// The counter that windows share: the units that a key has taken in one window. Each algorithm decides by itself when
+// that window ends. Lua twin: window-count.lua.
 
 import type { LimitBase } from "./limit-base.ts";
 import type { State } from "./state/state.ts";
@@ -27,9 +27,9 @@ export function takeCount({ numbers, at }: State, units: number): void {
   numbers[at + COUNT]! += units;
 }
 
-/** Like takeCount(), but the count stops at `maxCount`. Returns the units that it has added. */
-export function takeCountUpTo(state: State, units: number, maxCount = MAX_COUNT): number {
-  const added = Math.max(Math.min(units, maxCount - countOf(state)), 0);
+/** Like takeCount(), but the count stops at MAX_COUNT. Returns the units that it has added. */
+export function takeCountUpTo(state: State, units: number): number {
+  const added = Math.max(Math.min(units, MAX_COUNT - countOf(state)), 0);
   takeCount(state, added);
   return added;
 }

@@ -48,11 +48,8 @@ export interface PolicyBase {
   readonly name: string;
   /** As written. readSettings() checks their values. */
   readonly settings: PolicySettings & Pick<PolicyOptions, "limits">;
-  /**
-   * Whether small sliding windows are counted exactly, as logs. Nodes cannot count a log apart, so this is false under
-   * "gossip", and if `minCredit` asks for credit.
-   */
-  readonly isExact?: boolean;
+  /** Whether its coordination is "gossip", under which sliding windows have counters. */
+  readonly isGossip?: boolean;
   /** The default `timeout` of the application's store. Without it, the policy has that of the service. */
   readonly defaultTimeoutMs?: number | undefined;
   readonly validateLimits?: ValidateLimits | undefined;

@@ -159,7 +159,7 @@ export function next(reader: NumberReader): number {
 }
 
 /** Redis writes an infinite wait as -1. */
-function nextWait(reader: NumberReader): number {
+export function nextWait(reader: NumberReader): number {
   const wait = next(reader);
   return wait < 0 ? Number.POSITIVE_INFINITY : wait;
 }

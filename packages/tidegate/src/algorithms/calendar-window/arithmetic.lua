@@ -200,7 +200,7 @@ end
 function CalendarWindow.chargeSpan(limit, state, span)
   local start, ends = state[START], state[END]
   if WindowCount.reachesWindow(span, start, ends) then
-    return WindowCount.takeUpTo(state, span.units, WindowCount.MAX_COUNT)
+    return WindowCount.takeUpTo(state, span.units)
   end
 
   if limit.keepsPrevious and WindowCount.reachesWindow(span, start - (ends - start), start) then

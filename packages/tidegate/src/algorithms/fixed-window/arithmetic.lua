@@ -76,7 +76,7 @@ function FixedWindow.chargeSpan(limit, state, span)
   if not WindowCount.reachesWindow(span, state[START], state[START] + limit.windowUs) then
     return 0
   end
-  return WindowCount.takeUpTo(state, span.units, WindowCount.MAX_COUNT)
+  return WindowCount.takeUpTo(state, span.units)
 end
 
 return FixedWindow

@@ -1,133 +1,190 @@
--- The sliding window counter in Redis. Twin of arithmetic.ts.
--- stores/redis/lua/algorithms.lua describes the members of an algorithm. All times are in microseconds.
+-- The sliding window in Redis: each unit counts for the length of the window, give or take a twentieth. Twin of
+-- arithmetic.ts. stores/redis/lua/algorithms.lua describes the members of an algorithm. All times are in microseconds.
 --
--- It counts two clock-aligned windows: the current one in full, and the previous one in proportion to the time that is
--- left of the current one. So 15 seconds into a minute, three quarters of the previous minute's units still count.
+-- It decides from a log of spans (key-spans.lua). The numbers of its state are only stored; see stored-spans.lua.
+-- advance() also sets `state.expired`: the units of the oldest span that no longer count.
 
 local Call = require('call')
+local KeySpans = require('sliding-window/key-spans')
 local Numbers = require('numbers')
+local StoredSpans = require('sliding-window/stored-spans')
 local WindowCount = require('window-count')
+local WindowSpan = require('sliding-window/window-span')
 
 local SlidingWindow = {}
 
 local now = Call.now
 
--- The state: the start of the current window, the units taken in it, and those taken in the previous one.
-local START, COUNT = WindowCount.START, WindowCount.COUNT
-local PREVIOUS = 3
+-- A span is shorter than this part of the window.
+local PARTS = 20
 
 local function create(capacity, windowUs)
-  return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
+  return { kind = 'sliding-window', hasSpans = true, capacity = capacity, windowUs = windowUs }
 end
 
 local function parseRule(rule, numbersIn)
   return numbersIn(rule, '^sw,(%d+)$')
 end
 
-local function currentStart(limit)
-  return now - now % limit.windowUs
+-- Units that were taken up to and including this time no longer count.
+local function expiredUpTo(limit)
+  return now - limit.windowUs
 end
 
--- Returns how many of the previous window's units still count while `leftUs` of the current one are left.
-local function weigh(limit, previous, leftUs)
-  return previous * leftUs / limit.windowUs
+local function emptySpan()
+  return { first = 0, last = 0, units = 0, steps = 0 }
+end
+
+local function instantSpan(time, units)
+  local steps = WindowSpan.countSteps(units, 1)
+  return { first = time, last = time, units = units, steps = steps }
+end
+
+local function dropExpired(limit, state)
+  state.expired = 0
+  if state.last <= expiredUpTo(limit) then
+    KeySpans.clear(state)
+    return
+  end
+
+  local oldest = emptySpan()
+  repeat
+    KeySpans.read(state, 1, oldest)
+    local hasExpired = oldest.last <= expiredUpTo(limit)
+    if hasExpired then
+      KeySpans.dropOldest(state, oldest.units)
+    end
+  until not hasExpired
+
+  local expired = WindowSpan.unitsUpTo(oldest, expiredUpTo(limit))
+  state.expired = expired
 end
 
 local function advance(limit, state)
-  local passedUs = now - state[START]
-
-  if passedUs >= limit.windowUs then
-    state[PREVIOUS] = passedUs < 2 * limit.windowUs and state[COUNT] or 0
-    state[COUNT] = 0
-    state[START] = currentStart(limit)
-  elseif passedUs < 0 then
-    -- The clock was stepped back. A window in use stays if it is at most one length ahead. Any other becomes the
-    -- current one, and keeps its counts.
-    local isEmpty = state[COUNT] == 0 and state[PREVIOUS] == 0
-    if isEmpty or -passedUs > limit.windowUs then
-      state[START] = currentStart(limit)
-    end
+  StoredSpans.advanceCounters(limit, state)
+  if state.last - now > limit.windowUs then
+    -- The clock was stepped back. All spans become one, so that the key is locked out for one more window at most.
+    local all = instantSpan(now, state.total)
+    KeySpans.clear(state)
+    KeySpans.setNewest(state, all)
   end
+  dropExpired(limit, state)
 end
 
-local function consumed(limit, state)
-  local leftUs = state[START] + limit.windowUs - now
-  -- The weight can exceed the units, by rounding or because the window is ahead.
-  return state[COUNT] + math.min(math.ceil(weigh(limit, state[PREVIOUS], leftUs)), state[PREVIOUS])
-end
-
--- Returns the longest rest of a window at which `previous` weighs at most `spare` units.
-local function longestRestWithin(limit, previous, spare)
-  local leftUs = math.floor((spare / previous) * limit.windowUs)
-
-  -- Rounding may have put that estimate a little off in either direction.
-  while weigh(limit, previous, leftUs) > spare do
-    leftUs = leftUs - 1
-  end
-  while weigh(limit, previous, leftUs + 1) <= spare do
-    leftUs = leftUs + 1
-  end
-  return leftUs
+local function consumed(_limit, state)
+  return state.total - state.expired
 end
 
 local function wait(limit, state, cost)
   if cost > limit.capacity then
     return Numbers.NEVER
   end
-  if cost == 0 then
+  if cost == 0 or consumed(limit, state) + cost <= limit.capacity then
     return 0
   end
 
-  local windowEnd, previous = state[START] + limit.windowUs, state[PREVIOUS]
-  local spare = limit.capacity - cost - state[COUNT]
-  if spare < 0 then
-    -- The current count alone leaves no room. The cost must wait until that has become the previous one.
-    windowEnd, previous, spare = windowEnd + limit.windowUs, state[COUNT], limit.capacity - cost
-  elseif previous <= spare or weigh(limit, previous, windowEnd - now) <= spare then
-    return 0
+  -- Find the span with the last of the units that must leave.
+  local leaving = state.total + cost - limit.capacity
+  local span = emptySpan()
+  for index = 1, KeySpans.count(state) do
+    leaving = leaving - span.units
+    KeySpans.read(state, index, span)
+    if leaving <= span.units then
+      break
+    end
   end
+  local time = WindowSpan.timeOfUnit(span, leaving)
+  return Numbers.later(time - expiredUpTo(limit), 1)
+end
 
-  local leftUs = longestRestWithin(limit, previous, spare)
-  return windowEnd - leftUs - now
+-- Adds units that were taken at `time` to a span, if that stays short enough. Returns whether it has.
+local function tryJoin(limit, state, span, units, time)
+  local first = time < span.first and time or span.first
+  local last = Numbers.later(time, span.last)
+
+  -- A small limit stays exact, unless charges beyond it would let its log grow without bounds.
+  local isExact = limit.capacity <= PARTS and state.total < PARTS
+  local isWithin = first == span.first and last == span.last
+  local canJoin = span.units > 0 and (isWithin or not isExact and PARTS * (last - first) < limit.windowUs)
+  if canJoin then
+    local steps = WindowSpan.countSteps(span.units + units, units)
+    span.first, span.last, span.units, span.steps = first, last, span.units + units, steps
+  end
+  return canJoin
+end
+
+local function take(limit, state, units)
+  -- After a small step back of the clock, new units join the newest span until the clock has caught up.
+  local time = Numbers.later(now, state.last)
+  StoredSpans.count(state, units, time)
+
+  local newest = { first = state.first, last = state.last, units = state.units, steps = state.steps }
+  local hasJoined = tryJoin(limit, state, newest, units, time)
+  if hasJoined then
+    KeySpans.setNewest(state, newest)
+  else
+    local span = instantSpan(time, units)
+    KeySpans.closeNewest(state)
+    KeySpans.setNewest(state, span)
+  end
 end
 
 local function charge(limit, state, units)
-  local room = WindowCount.MAX_COUNT - consumed(limit, state)
-  state[COUNT] = state[COUNT] + math.max(math.min(units, room), 0)
+  local charged = math.min(units, WindowCount.MAX_COUNT - state.total)
+  if charged > 0 then
+    take(limit, state, charged)
+  end
 end
 
--- Gives units back to the window in which they were taken. The units taken last may come from both windows.
+-- Removes up to `units` of those that still count in one span of a list. Returns how many it has removed.
+local function giveFromSpan(limit, state, spans, index, units)
+  local span = spans[index]
+  local given = math.min(units, span.units - WindowSpan.unitsUpTo(span, expiredUpTo(limit)))
+  spans[index] = WindowSpan.cut(span, expiredUpTo(limit), given)
+  StoredSpans.count(state, -given, span.last)
+  return given
+end
+
+-- Gives units back to the span in which they were taken. The units taken last may come from several.
 local function give(limit, state, units, takenAt)
-  local toPrevious = 0
-  if takenAt >= state[START] then
-    local toCurrent = math.min(units, state[COUNT])
-    state[COUNT] = state[COUNT] - toCurrent
-    if takenAt == Numbers.NEVER then
-      toPrevious = units - toCurrent
+  local spans = KeySpans.list(state)
+  if takenAt == Numbers.NEVER then
+    local index, left = #spans, units
+    while index > 0 and left > 0 do
+      left = left - giveFromSpan(limit, state, spans, index, left)
+      index = index - 1
     end
-  elseif takenAt >= state[START] - limit.windowUs then
-    toPrevious = units
+  elseif takenAt > expiredUpTo(limit) and takenAt <= state.last then
+    local index = 1
+    while spans[index].last < takenAt do
+      index = index + 1
+    end
+    giveFromSpan(limit, state, spans, index, units)
   end
-  state[PREVIOUS] = math.max(state[PREVIOUS] - toPrevious, 0)
+  KeySpans.replaceAll(state, spans)
+  dropExpired(limit, state)
+end
+
+-- Returns the instant from which no units count, or 0.
+function SlidingWindow.endOf(limit, state)
+  return state.total > 0 and state.last + limit.windowUs or 0
 end
 
 local function unusedFrom(limit, state)
-  if state[COUNT] > 0 then
-    return state[START] + 2 * limit.windowUs
-  end
-  return state[PREVIOUS] > 0 and state[START] + limit.windowUs or 0
+  return Numbers.later(SlidingWindow.endOf(limit, state), StoredSpans.endOfCounters(limit, state))
 end
 
 function SlidingWindow.define()
   return {
     width = 3,
-    mark = START,
+    mark = 1,
+    hasSpans = true,
     arity = 2,
     create = create,
     parseRule = parseRule,
     advance = advance,
     wait = wait,
-    take = WindowCount.take,
+    take = take,
     charge = charge,
     give = give,
     consumed = consumed,
@@ -135,43 +192,70 @@ function SlidingWindow.define()
   }
 end
 
--- Adds the units of a span to their window. Returns how many the current one has got.
--- Unless it `takesDebt`, the count stops where it would keep the key waiting for longer than a window.
-function SlidingWindow.chargeSpan(limit, state, span, takesDebt)
-  local ends = state[START] + limit.windowUs
-  if not WindowCount.reachesWindow(span, ends, ends + limit.windowUs) then
-    if WindowCount.reachesWindow(span, state[START], ends) then
-      state[PREVIOUS] = math.min(state[PREVIOUS] + span.units, WindowCount.MAX_COUNT)
-    end
+-- Returns the numbers that the client gets for an advanced state: the last time, the units and the first time of all
+-- that count. The first of them is the mark.
+function SlidingWindow.summarize(limit, state)
+  if state.total == 0 then
+    return 0, 0, 0
+  end
+
+  local oldest = emptySpan()
+  KeySpans.read(state, 1, oldest)
+  local first = WindowSpan.timeOfUnit(oldest, state.expired + 1)
+  return state.last, consumed(limit, state), first
+end
+
+-- Returns the units of the spans that began after `time`.
+function SlidingWindow.unitsAfter(state, time)
+  local units = 0
+  for _, span in ipairs(KeySpans.list(state)) do
+    units = units + (span.first > time and span.units or 0)
+  end
+  return units
+end
+
+-- Adds units that were served earlier (stores/redis/lua/spans.lua), at their own time, unless they have expired.
+-- Returns how many it has added.
+function SlidingWindow.chargeSpan(limit, state, served)
+  local units = served.ends > now and math.min(served.units, WindowCount.MAX_COUNT - state.total) or 0
+  if units <= 0 then
     return 0
   end
 
-  local maxCount = WindowCount.MAX_COUNT
-  if not takesDebt then
-    -- A window from now, this count weighs as much as the previous one does now. It must then leave room for one unit.
-    local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
-    maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
+  local time, spans = math.min(served.ends - limit.windowUs, now), KeySpans.list(state)
+  local earlier = #spans
+  while earlier > 0 and spans[earlier].first > time do
+    earlier = earlier - 1
   end
-  return WindowCount.takeUpTo(state, span.units, maxCount)
+
+  local hasJoined = spans[earlier] and tryJoin(limit, state, spans[earlier], units, time)
+    or spans[earlier + 1] and tryJoin(limit, state, spans[earlier + 1], units, time)
+  if not hasJoined then
+    table.insert(spans, earlier + 1, instantSpan(time, units))
+  end
+
+  StoredSpans.count(state, units, time)
+  KeySpans.replaceAll(state, spans)
+  dropExpired(limit, state)
+  return units
 end
 
--- The next two convert a count from and to a sliding log, after a change of limits.
-
--- Returns the start and the units of the window that was written last.
-function SlidingWindow.newestWindow(state)
-  return state[START], state[COUNT]
-end
-
--- Fills an empty state with the entries of a log, each with its `instant` and its `units`.
-function SlidingWindow.fill(limit, state, entries)
-  state[START] = currentStart(limit)
-  for _, entry in ipairs(entries) do
-    if entry.instant >= state[START] then
-      state[COUNT] = state[COUNT] + entry.units
-    elseif now - entry.instant < limit.windowUs then
-      state[PREVIOUS] = state[PREVIOUS] + entry.units
+-- For a key whose limit becomes a sliding log: returns the units in use, as lists with their `units` and their `ends`.
+function SlidingWindow.listEnds(limit, state)
+  local list = {}
+  for _, whole in ipairs(KeySpans.list(state)) do
+    if whole.last > expiredUpTo(limit) then
+      local span = WindowSpan.cut(whole, expiredUpTo(limit), 0)
+      local isShort = PARTS * (span.last - span.first) < limit.windowUs
+      local count, before = isShort and 1 or math.min(span.steps, PARTS), 0
+      for piece = 1, count do
+        local upTo = math.floor(span.units * piece / count + 0.5)
+        list[#list + 1] = { units = upTo - before, ends = WindowSpan.timeOfUnit(span, upTo) + limit.windowUs }
+        before = upTo
+      end
     end
   end
+  return list
 end
 
 return SlidingWindow

@@ -1,223 +1,255 @@
-// The sliding window counter. It counts two clock-aligned windows: the current one in full, and the previous one in
-// proportion to its overlap with the span that ends now, as if its units were evenly spread. Lua twin: arithmetic.lua.
+// The sliding window: each unit counts for the length of the window, give or take a twentieth. A key has a log of up to
+// 21 spans (window-span.ts). A request joins the newest span if that began less than a twentieth of the window ago, and
+// otherwise starts a new one. The units of the oldest span leave evenly. Lua twin: arithmetic.lua.
 //
-// Example: 100 per minute. A key took 80 units between 12:00 and 12:01, and 30 since. At 12:01:15, three quarters of
-// the previous window lie within the last minute. So 30 + ¾ × 80 = 90 units are in use, and 10 are available.
+// Example: 100 per minute. A key took 61 units between 12:00:00 and 12:00:02, and 39 at 12:00:30. At 12:01:01, 31 units
+// of the first span have left. A cost of 70 must wait until 12:01:30.
 //
-// The estimate errs in both directions:
-// - It can allow too much. An aligned window allows at most the limit L, but a burst at the end of a window and another
-//   a window later get 2 L - 1.
-// - It can deny for up to one window longer than a log would, because a burst at the start of a window fades only
-//   during the next one. A key that sends requests all the time gets up to one cost less than L per window.
-//
-// If the clock is stepped back by more than a window, the count of the current window stays, units of the previous one
-// may become free, and no key is locked out for more than one extra window.
-//
-// Source: Cloudflare, "How we built rate limiting capable of scaling to millions of domains" (2017).
+// Under a limit of up to 20, each request has a span of its own, so the count is exact. If the clock is stepped back,
+// no units become free, and no key is locked out for more than one extra window.
 
 import type { LimitBase } from "../limit-base.ts";
-import { reachesWindow, type Span } from "../span.ts";
+import type { Span } from "../span.ts";
 import type { State } from "../state/state.ts";
-import { MAX_COUNT, takeCountUpTo } from "../window-count.ts";
+import { MAX_COUNT } from "../window-count.ts";
+import {
+  countSpans,
+  insertSpan,
+  listSpans,
+  openLog,
+  removeSpan,
+  setSpan,
+  setSummary,
+  shrinkLog,
+  spanAt,
+  summaryOf,
+  sumUnits,
+} from "./key-spans.ts";
+import { createSpan, cutSpan, timeOfUnit, unitsUpTo, type WindowSpan } from "./window-span.ts";
 
-/** At most `limit` units in `windowUs` microseconds. The previous window counts in proportion to its overlap. */
+/** At most `limit` units in `windowUs` microseconds. */
 export interface SlidingWindowLimit extends LimitBase {
   readonly algorithm: "sliding-window";
+  /** Whether a key has the two counters of counters.ts in place of spans, as under gossip. */
+  readonly hasCounters?: boolean;
 }
 
-// The state of a key, from numbers[at] on. The first two numbers are the counter of window-count.ts, which takes units.
-/** The start of the current window, in microseconds. */
-const START = 0;
-/** The units taken in it. */
-const COUNT = 1;
-/** The units taken in the window before it. */
-const PREVIOUS = 2;
-export const SLIDING_WINDOW_WIDTH = 3;
+/** A span is shorter than this part of the window. */
+const PARTS = 20;
 
-/** Brings the state to `now`: if the current window has ended, it becomes the previous one. */
-export function advanceSlidingWindow(limit: SlidingWindowLimit, { numbers, at, now }: State): void {
-  const { windowUs } = limit;
-  const passedUs = now - numbers[at + START]!;
-  if (passedUs >= windowUs) {
-    const isNextWindow = passedUs < 2 * windowUs;
-    numbers[at + PREVIOUS] = isNextWindow ? numbers[at + COUNT]! : 0;
-    numbers[at + COUNT] = 0;
-    numbers[at + START] = startSlidingWindow(limit, now);
-  } else if (passedUs < 0) {
-    // The clock was stepped back. A used window that is at most one length ahead stays, so that jitter at a boundary
-    // allows nothing twice. Any other becomes the current window, and keeps its counts.
-    const isFarAhead = -passedUs > windowUs;
-    const isUnused = numbers[at + COUNT] === 0 && numbers[at + PREVIOUS] === 0;
-    if (isFarAhead || isUnused) {
-      numbers[at + START] = startSlidingWindow(limit, now);
-    }
-  }
+/** Units that were taken up to and including this time no longer count. */
+function expiredUpTo({ windowUs }: SlidingWindowLimit, { now }: State): number {
+  return now - windowUs;
 }
 
-/** Returns the start of the aligned window that contains `now`. */
-export function startSlidingWindow({ windowUs }: LimitBase, now: number): number {
-  return now - (now % windowUs);
+/** Brings the state to `now`: drops the spans that have expired. */
+export function advanceSlidingWindow(limit: SlidingWindowLimit, state: State): void {
+  const isClockSteppedBack = summaryOf(state).last - state.now > limit.windowUs;
+  if (isClockSteppedBack) moveAllToNow(state);
+
+  const expired = expiredUpTo(limit, state);
+  while (countSpans(state) > 0 && spanAt(state, 0).last <= expired) removeSpan(state, 0);
+  summarize(limit, state);
 }
 
-/** Returns the units that count at `now`, rounded up. */
-export function consumedSlidingWindow(
-  limit: SlidingWindowLimit,
-  { numbers, at, now }: State,
-): number {
-  const leftUs = numbers[at + START]! + limit.windowUs - now;
-  return numbers[at + COUNT]! + weigh(limit, numbers[at + PREVIOUS]!, leftUs);
+/** Bounds the lockout after a long step back of the clock. */
+function moveAllToNow(state: State): void {
+  const units = sumUnits(state);
+  while (countSpans(state) > 0) removeSpan(state, 0);
+  setSummary(state, state.now, state.now, units);
 }
 
-/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
-export function waitSlidingWindow(
-  limit: SlidingWindowLimit,
-  { numbers, at, now }: State,
-  cost: number,
-): number {
+/** Brings the numbers of a state up to date with its log. If that is not advanced, they are only an estimate. */
+export function summarize(limit: SlidingWindowLimit, state: State): void {
+  const log = shrinkLog(state);
+  if (log === undefined) return;
+
+  const oldest = log.at(0);
+  const expiredUnits = unitsUpTo(oldest, expiredUpTo(limit, state));
+  const first = timeOfUnit(oldest, expiredUnits + 1);
+  setSummary(state, first, log.at(log.size - 1).last, log.units - expiredUnits);
+}
+
+export function consumedSlidingWindow(limit: SlidingWindowLimit, state: State): number {
+  const summary = summaryOf(state);
+  return summary.units - unitsUpTo(summary, expiredUpTo(limit, state));
+}
+
+/** Returns the units in use of a state that need not be advanced. Changes nothing. */
+export function lastingSlidingWindow(limit: SlidingWindowLimit, state: State): number {
+  const expired = expiredUpTo(limit, state);
+  return listSpans(state).reduce((sum, span) => sum + span.units - unitsUpTo(span, expired), 0);
+}
+
+/**
+ * Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. Without the key's log, the
+ * result is exact only if at most one unit is missing.
+ */
+export function waitSlidingWindow(limit: SlidingWindowLimit, state: State, cost: number): number {
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
-  if (cost === 0) return 0;
+  if (cost === 0 || consumedSlidingWindow(limit, state) + cost <= limit.limit) return 0;
 
-  const end = numbers[at + START]! + limit.windowUs;
-  const count = numbers[at + COUNT]!;
-  const previous = numbers[at + PREVIOUS]!;
-  const spare = limit.limit - cost - count;
-  if (spare < 0) {
-    // The current window alone is too full. Its count fades during the next window.
-    const nextEnd = end + limit.windowUs;
-    return nextEnd - leftFor(limit, count, limit.limit - cost) - now;
+  // Find the span with the last of the units that must leave.
+  let leaving = sumUnits(state) + cost - limit.limit;
+  let span = spanAt(state, 0);
+  for (let index = 1; leaving > span.units; index += 1) {
+    leaving -= span.units;
+    span = spanAt(state, index);
   }
+  return Math.max(timeOfUnit(span, leaving) - expiredUpTo(limit, state), 1);
+}
 
-  // The cost fits once the previous window has faded to `spare` units.
-  if (weigh(limit, previous, end - now) <= spare) return 0;
-  return end - leftFor(limit, previous, spare) - now;
+/** Returns the microseconds until a window with exactly `limit` units has one again, or else 0. It needs no log. */
+export function nextUnitAfterSlidingWindow(limit: SlidingWindowLimit, state: State): number {
+  const isExactlyFull = consumedSlidingWindow(limit, state) === limit.limit;
+  return isExactlyFull ? waitSlidingWindow(limit, state, 1) : 0;
+}
+
+/** Adds `units` without checking the limit. */
+export function takeSlidingWindow(limit: SlidingWindowLimit, state: State, units: number): void {
+  // After a small step back of the clock, new units join the newest span until the clock has caught up.
+  addUnits(limit, state, units, Math.max(Math.ceil(state.now), summaryOf(state).last));
+}
+
+/** Adds units that were taken at any `time`, to a neighbouring span if possible. */
+function addUnits(limit: SlidingWindowLimit, state: State, units: number, time: number): void {
+  const count = countSpans(state);
+  let later = count;
+  while (later > 0 && spanAt(state, later - 1).first > time) later -= 1;
+
+  const hasJoined =
+    (later > 0 && tryJoin(limit, state, later - 1, units, time)) ||
+    (later < count && tryJoin(limit, state, later, units, time));
+  if (!hasJoined) insertSpan(state, later, createSpan(time, time, units));
+  summarize(limit, state);
+}
+
+function tryJoin(
+  limit: SlidingWindowLimit,
+  state: State,
+  index: number,
+  units: number,
+  time: number,
+): boolean {
+  const span = spanAt(state, index);
+  const first = Math.min(span.first, time);
+  const last = Math.max(span.last, time);
+
+  // A small limit stays exact, unless charges beyond it would let its log grow without bounds.
+  const isExact = limit.limit <= PARTS && sumUnits(state) < PARTS;
+  const isWithin = time >= span.first && time <= span.last;
+  const canJoin = isWithin || (!isExact && PARTS * (last - first) < limit.windowUs);
+  if (canJoin) setSpan(state, index, createSpan(first, last, span.units + units, units));
+  return canJoin;
+}
+
+/** Takes `units` even if they are not available. */
+export function chargeSlidingWindow(limit: SlidingWindowLimit, state: State, units: number): void {
+  const charged = Math.min(units, MAX_COUNT - sumUnits(state));
+  if (charged > 0) takeSlidingWindow(limit, state, charged);
 }
 
 /**
- * Returns how many units of the previous window still count when `leftUs` of the current one are left, rounded up. This
- * is exact while `previous` × the window is below 2^52 (52,000 units a day, 70 million a minute), and otherwise at most
- * one unit off.
- */
-function weigh(limit: SlidingWindowLimit, previous: number, leftUs: number): number {
-  // Despite rounding, the quotient never falls while `leftUs` grows, which leftFor() relies on. But it can exceed
-  // `previous`, by rounding or because `now` is before the start of the window.
-  return Math.min(Math.ceil((previous * leftUs) / limit.windowUs), previous);
-}
-
-/**
- * The inverse of weigh(): returns how many microseconds are left of the current window when `previous` has faded to
- * `spare` units. With 80 units in the previous minute and 20 to spare, that is 15 s.
- */
-function leftFor(limit: SlidingWindowLimit, previous: number, spare: number): number {
-  if (previous <= spare) return limit.windowUs;
-
-  // Estimate, and then correct the rounding until the result agrees with weigh().
-  let leftUs = Math.floor((spare / previous) * limit.windowUs);
-  while (weigh(limit, previous, leftUs) > spare) leftUs -= 1;
-  while (weigh(limit, previous, leftUs + 1) <= spare) leftUs += 1;
-  return leftUs;
-}
-
-/**
- * Gives `units` back to the window in which they were taken, if that still counts.
- * @param takenAt Infinity stands for the units taken last, which may be spread over both windows.
+ * Gives back `units` of the span in which they were taken, if they still count.
+ * @param takenAt Infinity stands for the units taken last, which may be spread over several spans.
  */
 export function giveSlidingWindow(
   limit: SlidingWindowLimit,
-  { numbers, at }: State,
+  state: State,
   units: number,
   takenAt: number,
 ): void {
-  const start = numbers[at + START]!;
-  let toPrevious = 0;
-  if (takenAt >= start) {
-    const toCurrent = Math.min(units, numbers[at + COUNT]!);
-    numbers[at + COUNT]! -= toCurrent;
-    if (takenAt === Number.POSITIVE_INFINITY) toPrevious = units - toCurrent;
-  } else if (takenAt >= start - limit.windowUs) {
-    toPrevious = units;
+  if (takenAt === Number.POSITIVE_INFINITY) {
+    let left = units;
+    for (let index = countSpans(state) - 1; index >= 0 && left > 0; index -= 1) {
+      left -= giveFromSpan(limit, state, index, left);
+    }
+  } else if (takenAt > expiredUpTo(limit, state)) {
+    const index = listSpans(state).findIndex(({ last }) => last >= takenAt);
+    if (index >= 0) giveFromSpan(limit, state, index, units);
   }
-  numbers[at + PREVIOUS] = Math.max(numbers[at + PREVIOUS]! - toPrevious, 0);
+  summarize(limit, state);
+}
+
+/** Removes up to `units` of those that still count in one span. Returns how many it has removed. */
+function giveFromSpan(
+  limit: SlidingWindowLimit,
+  state: State,
+  index: number,
+  units: number,
+): number {
+  const span = spanAt(state, index);
+  const expired = expiredUpTo(limit, state);
+  const given = Math.min(units, span.units - unitsUpTo(span, expired));
+
+  const rest = cutSpan(span, expired, given);
+  if (rest.units > 0) {
+    setSpan(state, index, rest);
+  } else {
+    removeSpan(state, index);
+  }
+  return given;
 }
 
 /** Returns the microseconds until no units count. */
-export function resetAfterSlidingWindow(
-  limit: SlidingWindowLimit,
-  { numbers, at, now }: State,
-): number {
-  const start = numbers[at + START]!;
-  if (numbers[at + COUNT]! > 0) return start + 2 * limit.windowUs - now;
-  if (numbers[at + PREVIOUS]! > 0) return start + limit.windowUs - now;
-  return 0;
+export function resetAfterSlidingWindow({ windowUs }: SlidingWindowLimit, state: State): number {
+  const { last, units } = summaryOf(state);
+  return units > 0 ? last + windowUs - state.now : 0;
 }
 
-export function previousCountOf({ numbers, at }: State): number {
-  return numbers[at + PREVIOUS]!;
+/** Returns the units that certainly count, which leaves out a span that has begun to leave. */
+export function certainUnitsOf(limit: SlidingWindowLimit, state: State): number {
+  return unitsAfter(state, expiredUpTo(limit, state));
 }
 
-/** Adds units to the previous window. */
-export function chargePrevious(state: State, units: number): void {
-  state.numbers[state.at + PREVIOUS] = Math.min(previousCountOf(state) + units, MAX_COUNT);
+/** Returns the units of the spans that began after `time`. */
+export function unitsAfter(state: State, time: number): number {
+  return listSpans(state).reduce((sum, { first, units }) => (first > time ? sum + units : sum), 0);
 }
 
-/** The units of a window have faded by the end of the next one. */
-export function spansOfSlidingWindow(limit: SlidingWindowLimit, { numbers, at }: State): Span[] {
-  const end = numbers[at + START]! + limit.windowUs;
-  return [
-    { units: numbers[at + PREVIOUS]!, until: end },
-    { units: numbers[at + COUNT]!, until: end + limit.windowUs },
-  ];
+/** Moves all spans along with a change of the wall clock by `us`, so that each unit counts for one window. */
+export function followClockSlidingWindow(state: State, us: number): void {
+  const { first, last, units } = summaryOf(state);
+  if (units === 0) return;
+
+  // Only a log can keep the size of the step for receipts. An inactive count has no receipts, and may have no entries.
+  if (state.entries !== undefined) {
+    const log = openLog(state);
+    log.movedUs += us;
+    for (const [index, span] of listSpans(state).entries()) {
+      log.set(index, { ...span, first: span.first + us, last: span.last + us });
+    }
+  }
+  setSummary(state, first + us, last + us, units);
 }
 
-/**
- * Adds the units of a span to their window. Returns how many the current one has got.
- * @param takesDebt if false, the count stops where it would keep the key waiting for longer than a window.
- */
+/** Returns the units in use by the time at which they leave. That time is rounded up by at most a twentieth. */
+export function spansOfSlidingWindow(limit: SlidingWindowLimit, state: State): Span[] {
+  const expired = expiredUpTo(limit, state);
+  return listSpans(state)
+    .filter(({ last }) => last > expired)
+    .flatMap((span) => divideSpan(limit, cutSpan(span, expired, 0)));
+}
+
+/** The summary of a log is one span that can be as long as the window, so it needs several pieces. */
+function divideSpan({ windowUs }: SlidingWindowLimit, span: WindowSpan): Span[] {
+  const isShort = PARTS * (span.last - span.first) < windowUs;
+  const count = isShort ? 1 : Math.min(span.steps, PARTS);
+  const unitsIn = (pieces: number) => Math.round((span.units * pieces) / count);
+
+  return Array.from({ length: count }, (_, index) => ({
+    units: unitsIn(index + 1) - unitsIn(index),
+    until: timeOfUnit(span, unitsIn(index + 1)) + windowUs,
+  }));
+}
+
+/** Adds units that were served earlier, at their own time, unless they have expired. Returns how many it has added. */
 export function chargeSpanSlidingWindow(
   limit: SlidingWindowLimit,
   state: State,
-  span: Span,
-  takesDebt: boolean,
+  { units, until }: Span,
 ): number {
-  const { windowUs } = limit;
-  const end = state.numbers[state.at + START]! + windowUs;
-  if (!reachesWindow(span, end, end + windowUs)) {
-    if (reachesWindow(span, end - windowUs, end)) chargePrevious(state, span.units);
-    return 0;
-  }
-  if (takesDebt) return takeCountUpTo(state, span.units);
-
-  // A window from now, this count weighs as much as the previous one does now. It must then leave room for one unit.
-  const fadesInTime = Math.floor(((limit.limit - 1) * windowUs) / (end - state.now));
-  const maxCount = Math.min(Math.max(fadesInTime, limit.limit), MAX_COUNT);
-  return takeCountUpTo(state, span.units, maxCount);
-}
-
-/**
- * For a key whose limit becomes a sliding log: returns the window that was written last, as one entry. The window
- * before it is left out, because its units may all have expired.
- */
-export function newestWindow({ numbers, at }: State): [time: number, units: number] {
-  return [numbers[at + START]!, numbers[at + COUNT]!];
-}
-
-/** For a key whose limit was a sliding log: fills an empty state with the entries that have not expired. */
-export function fillSlidingWindow(
-  limit: SlidingWindowLimit,
-  { numbers, at, now }: State,
-  entries: readonly [time: number, units: number][],
-): void {
-  const start = startSlidingWindow(limit, now);
-  let current = 0;
-  let previous = 0;
-  for (const [time, units] of entries) {
-    if (time >= start) {
-      current += units;
-    } else if (now - time < limit.windowUs) {
-      previous += units;
-    }
-  }
-
-  numbers[at + START] = start;
-  numbers[at + COUNT] = current;
-  numbers[at + PREVIOUS] = previous;
+  const charged = until > state.now ? Math.min(units, MAX_COUNT - sumUnits(state)) : 0;
+  if (charged > 0) addUnits(limit, state, charged, Math.min(until - limit.windowUs, state.now));
+  return charged;
 }

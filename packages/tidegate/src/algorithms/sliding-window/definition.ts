@@ -1,9 +1,10 @@
-// Defines the sliding window counter: its options, its stored form, its description for people, and the public
-// factory. The algorithm itself is in arithmetic.ts.
+// Defines the sliding window: its options, its stored form, its description for people, and the public factory.
+// The algorithm itself is in arithmetic.ts.
 
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
-import { SLIDING_WINDOW_WIDTH, type SlidingWindowLimit } from "./arithmetic.ts";
+import type { SlidingWindowLimit } from "./arithmetic.ts";
+import { SLIDING_WINDOW_WIDTH } from "./key-spans.ts";
 
 export const SLIDING_WINDOW = defineAlgorithm({
   additive: true,
@@ -30,13 +31,12 @@ export const SLIDING_WINDOW = defineAlgorithm({
 
 export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
   options: WINDOW_WORDS,
-  describe: ({ limit, window }) => `about ${limit} in any ${window}`,
+  describe: ({ limit, window }) => `${limit} in any ${window}`,
 };
 
 /**
- * Creates a sliding window counter: at most `limit` units in the last window. The previous clock-aligned window counts
- * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length allows less
- * than 2 × limit. A limit of up to 20 is counted exactly, as by slidingLog(), except with gossip or `minCredit`.
+ * Creates a sliding window: at most `limit` units in the last window. Each unit counts for the length of the window,
+ * give or take a twentieth, and a limit of up to 20 is exact. Under gossip, the count is a rougher estimate.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const policy = { limits: [slidingWindow({ limit: 100, window: "1m" })] };

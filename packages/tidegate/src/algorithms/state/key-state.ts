@@ -16,10 +16,12 @@ import {
   charge,
   createEntries,
   hasEntries,
+  hasSpans,
   isBucket,
   isPermits,
   remainingOf,
 } from "../dispatch.ts";
+import type { SpanLog } from "../sliding-window/span-log.ts";
 import type { EntryLog } from "./entry-log.ts";
 import { metadataOf, stateOfCount } from "./metadata.ts";
 import type { PermitHeld } from "./permits.ts";
@@ -38,9 +40,10 @@ export function freshState(limits: readonly CompiledLimit[], now: number): State
   return createState(numbers, now, freshEntries(limits));
 }
 
-/** Creates the logs and permits of an unused key; undefined if its limits have none. */
+/** Creates the entries of an unused key; undefined if its limits never have any. */
 export function freshEntries(limits: readonly CompiledLimit[]): State["entries"] {
-  return limits.some(hasEntries) ? limits.map(createEntries) : undefined;
+  const mayHaveEntries = limits.some((limit) => hasEntries(limit) || hasSpans(limit));
+  return mayHaveEntries ? limits.map(createEntries) : undefined;
 }
 
 /** Returns a short-lived copy of a key's state for a dry run. Advancing it leaves the key as it is. */
@@ -58,7 +61,7 @@ export function viewOf(limits: readonly CompiledLimit[], keyState: State): State
 
 function viewOfEntries(limit: CompiledLimit, state: State): KeyEntries[number] {
   if (isPermits(limit)) return viewOfPermits(state);
-  return (state.entries?.[state.index] as EntryLog | undefined)?.view();
+  return (state.entries?.[state.index] as EntryLog | SpanLog | undefined)?.view();
 }
 
 /** Takes `units` from each limit, even if they are not available. */

@@ -5,7 +5,7 @@
 // "mark" for each limit: the instant by which that limit finds the units again, here the start of their window.
 //
 // Two kinds of instants can move before the refund, so their marks leave those moves out:
-// - The entries of a sliding log move when the wall clock is stepped.
+// - The entries of a sliding log or window move when the wall clock is stepped.
 // - The units of a token bucket return earlier when another request is refunded. bucket-refunds.ts handles that.
 //
 // A `keyState` has the numbers of all limits of a key. A soft limit flags an excess instead of denying it.
@@ -86,8 +86,8 @@ function issueMark(limit: CompiledLimit, state: State, refunds: Refunds | undefi
   return markOf(limit, state) - clockShiftOf(state);
 }
 
-/** Returns how far the entries of a log have moved with the wall clock; 0 for other limits. */
-function clockShiftOf({ entries, index }: State): number {
+/** Returns how far the entries of a log or window have moved with the wall clock; 0 for other limits. */
+export function clockShiftOf({ entries, index }: State): number {
   return (entries?.[index] as EntryLog | undefined)?.movedUs ?? 0;
 }
 

@@ -7,11 +7,12 @@
 //                                 key, and of its first limit
 
 import type { LimitBase } from "../limit-base.ts";
+import type { SpanLog } from "../sliding-window/span-log.ts";
 import type { EntryLog } from "./entry-log.ts";
 import type { Permits } from "./permits.ts";
 
-/** By limit: the entries of a log, or the permits held. Undefined for limits whose state is plain numbers. */
-export type KeyEntries = (EntryLog | Permits | undefined)[];
+/** By limit: the entries of a log, the spans of a window, or the permits held. Undefined if the numbers suffice. */
+export type KeyEntries = (EntryLog | SpanLog | Permits | undefined)[];
 
 /** The state of one limit of a key. That of the first limit also stands for the whole key, as `keyState`. */
 export interface State {
@@ -20,7 +21,7 @@ export interface State {
   readonly at: number;
   /** In whole microseconds. Call advance() before any other operation, to bring the numbers to this instant. */
   readonly now: number;
-  /** The limit's entries are `entries[index]`. Undefined if no limit has any. */
+  /** The limit's entries are `entries[index]`. Undefined if no limit has any, and none may get any. */
   readonly entries: KeyEntries | undefined;
   readonly index: number;
   /**

@@ -42,11 +42,7 @@ export function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms):
   const exactLimit = limits.find(needsEveryUnit);
   if (exactLimit !== undefined) {
     const kind = describeKind(exactLimit);
-    const mayBeSmallSlidingWindow = kind === "sliding-log" && !isLong;
-    const hint = mayBeSmallSlidingWindow
-      ? " A sliding window of up to 20 is a log, unless you set minCredit."
-      : "";
-    return `nothing under a ${kind} limit of ${exactLimit.limit}, because the store must count each request.${hint}`;
+    return `nothing under a ${kind} limit of ${exactLimit.limit}, because the store must count each request.`;
   }
 
   // Under a long limit, such as a daily one, even `minCredit` must be earned by uptime. Here a node would earn less

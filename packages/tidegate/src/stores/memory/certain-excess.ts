@@ -1,6 +1,6 @@
 // Decides whether a denial may start a block under `blockFor`. A denial that rests on a guess must not, because the
 // caller may be within its limit. There are two such guesses: the estimates that open reservations hold, and the
-// weighted count of a sliding window.
+// oldest units of a sliding window, which may have left already.
 //
 // But a flood must still be blocked, and these guesses may deny all of it. So such denials are added to a tally, and
 // the excess is certain once the tally alone is above the limit. Lua twin: redis/lua/certain-excess.lua.
@@ -8,7 +8,8 @@
 // For example, a limit is 10, and one reservation holds all 10 units. The next request is denied, but starts no block:
 // the reservation may be settled with 1. The eleventh such denial within HELD_RETRY_US does start one.
 
-import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
+import { type CompiledLimit, consumed, windowStart } from "../../algorithms/dispatch.ts";
+import { certainUnitsOf, unitsAfter } from "../../algorithms/sliding-window/arithmetic.ts";
 import {
   HELD_RETRY_US,
   periodStartOf,
@@ -83,7 +84,7 @@ function findEvidence(
   const heldUnits = sumHeldUnits(holds, state.now, periodStartOf(limit, state));
   const addition =
     additionIfDeniedByHolds(limit, state, part.cost, heldUnits) ??
-    additionIfDeniedByWeighting(limit, state, part.cost, heldUnits);
+    additionIfDeniedByEstimate(limit, state, part.cost, heldUnits);
   return addition === undefined ? CERTAIN : { kind: "guess", addition, limit: limit.limit };
 }
 
@@ -99,8 +100,8 @@ function additionIfDeniedByHolds(
   return { name: `held${state.index}`, windowUs: HELD_RETRY_US, floor: 0, amount: 1 };
 }
 
-/** For a cost that would fit into a sliding window without the weighted share of the previous window. */
-function additionIfDeniedByWeighting(
+/** For a cost that would fit into a sliding window without its oldest span, or without its previous counter. */
+function additionIfDeniedByEstimate(
   limit: CompiledLimit,
   state: State,
   cost: number,
@@ -108,15 +109,18 @@ function additionIfDeniedByWeighting(
 ): Addition | undefined {
   if (limit.algorithm !== "sliding-window") return undefined;
 
-  const spentInWindow = Math.max(countOf(state) - heldUnits, 0);
-  if (spentInWindow + cost > limit.limit) return undefined;
+  const certainUnits = limit.hasCounters ? countOf(state) : certainUnitsOf(limit, state);
+  if (Math.max(certainUnits - heldUnits, 0) + cost > limit.limit) return undefined;
+
+  const start = windowStart(limit, state.now);
+  const unitsInWindow = limit.hasCounters ? countOf(state) : unitsAfter(state, start - 1);
 
   // This tally counts the units that the caller has asked for. The spent ones are only its floor: an allowed request
   // may be the retry of a denied one, and must not count twice.
   return {
     name: `sent${state.index}`,
     windowUs: limit.windowUs,
-    floor: spentInWindow,
+    floor: Math.max(unitsInWindow - heldUnits, 0),
     amount: cost,
   };
 }

@@ -3,7 +3,8 @@
 // The limits may have changed since a row was written. Its state is restored under the old limits, and the store
 // converts it at the key's next request, as after any change of limits.
 
-import type { State } from "../../algorithms/state/state.ts";
+import { hasSpans } from "../../algorithms/dispatch.ts";
+import { type State, widthOf } from "../../algorithms/state/state.ts";
 import { encodeRules } from "../../algorithms/state/stored-rules.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -111,6 +112,11 @@ export class RowReader {
 
   /** Restores many keys whose state is only numbers. This is the hot path of a restart. */
   #restorePlainKeys(row: PlainKeysRow, now: number): void {
+    if (row.limits.some(hasSpans)) {
+      this.#restoreCounters(row, now);
+      return;
+    }
+
     const { keys, numbers, slotSteps } = row;
     const policy = storedPolicy(row.policy, row.limits);
     const table = this.#memory.keys.tableOf(policy);
@@ -129,6 +135,16 @@ export class RowReader {
           ? this.#addPlainKey(policy, key, state)
           : replacePlainKey(table, knownSlot, policy, state);
       if (slot !== undefined) slotHints[savedSlot] = slot;
+    }
+  }
+
+  /** Tidegate 0.1 has saved a sliding window as plain numbers, which must be converted. */
+  #restoreCounters({ policy, keys, limits, numbers }: PlainKeysRow, now: number): void {
+    const width = widthOf(limits);
+    for (const [index, key] of keys.entries()) {
+      const own = [...numbers.subarray(index * width, (index + 1) * width)];
+      const state = { limits, numbers: own, entries: undefined, metadata: undefined };
+      this.#restoreKey({ kind: "key", policy, key, state }, now);
     }
   }
 

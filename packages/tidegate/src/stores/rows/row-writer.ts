@@ -97,7 +97,7 @@ export class RowWriter {
       if (key === undefined) continue;
 
       const state = table.stateWithMetadata(slot, ANY_TIME);
-      if (state.entries || state.metadata) {
+      if (state.entries || state.metadata || table.mayHaveSpans) {
         this.#addState(policy, key, { table, slot });
         continue;
       }

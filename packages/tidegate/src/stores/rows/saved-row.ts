@@ -39,7 +39,10 @@ export interface SavedState {
 export type SavedEntries = readonly (EntryList | PieceRange | undefined)[];
 
 export type EntryList =
-  /** A sliding log: how far steps of the clock have moved it (`movedUs`), then the time and units of each entry. */
+  /**
+   * A sliding log: how far steps of the clock have moved it (`movedUs`), then the time and units of each entry. A
+   * sliding window has its spans in the same way; see saved-spans.ts.
+   */
   | { readonly kind: "log"; readonly numbers: readonly number[] }
   | { readonly kind: "permits"; readonly permits: readonly SavedPermit[] };
 

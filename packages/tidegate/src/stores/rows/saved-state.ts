@@ -3,21 +3,31 @@
 // that are no longer in force, each with its own numbers and entries. A long list of entries may be saved in
 // pieces, apart from its key; see piece-pages.ts.
 
-import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
+import { hasSpans } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/state/entry-log.ts";
-import { type KeyMetadata, metadataOf } from "../../algorithms/state/metadata.ts";
+import { freshEntries, freshState } from "../../algorithms/state/key-state.ts";
+import { type KeyMetadata, metadataOf, stateOfCount } from "../../algorithms/state/metadata.ts";
 import { Permits } from "../../algorithms/state/permits.ts";
-import { briefState, type KeyEntries, type State, widthOf } from "../../algorithms/state/state.ts";
+import {
+  briefState,
+  type KeyEntries,
+  mapLimits,
+  type State,
+  widthOf,
+} from "../../algorithms/state/state.ts";
+import { ANY_TIME } from "../memory/tables/key-table.ts";
 import { PIECE_ENTRIES, type PiecePages } from "./piece-pages.ts";
 import type {
   EntryList,
   Limits,
   PieceRange,
-  SavedEntries,
   SavedMetadata,
   SavedPermit,
   SavedState,
 } from "./saved-row.ts";
+import { restoreSpans, saveSpans } from "./saved-spans.ts";
+
+type SavedCounts = Pick<SavedState, "numbers" | "entries">;
 
 // Saving
 
@@ -27,31 +37,30 @@ export function saveState(
   state: State,
   pieces: PiecePages | undefined,
 ): SavedState {
-  const numbers: number[] = [];
-  appendNumbers(numbers, state, widthOf(limits));
-
-  const entries = saveEntries(state.entries, pieces);
+  const { numbers, entries } = saveCounts(limits, state, pieces);
   const metadata = state.metadata ? saveMetadata(metadataOf(state), pieces) : undefined;
   return { limits, numbers, entries, metadata };
 }
 
 function saveMetadata(metadata: KeyMetadata, pieces: PiecePages | undefined): SavedMetadata {
-  const inactive = metadata.inactive.map(({ id, limit, numbers, entries }) => {
-    return { id, limit, numbers: [...numbers], entries: saveEntries(entries, pieces) };
+  const inactive = metadata.inactive.map((count) => {
+    const { id, limit } = count;
+    return { id, limit, ...saveCounts([limit], stateOfCount(count, ANY_TIME), pieces) };
   });
   return { ...metadata, inactive };
 }
 
-function saveEntries(
-  entriesByLimit: KeyEntries | undefined,
-  pieces: PiecePages | undefined,
-): SavedEntries | undefined {
-  if (entriesByLimit === undefined) return undefined;
+function saveCounts(limits: Limits, keyState: State, pieces: PiecePages | undefined): SavedCounts {
+  const numbers: number[] = [];
+  const lists = mapLimits(limits, keyState, (limit, state) => {
+    if (hasSpans(limit)) return saveSpans(limit, state, numbers);
 
-  return Array.from(entriesByLimit, (entries) => {
-    if (entries === undefined) return undefined;
-    return entries instanceof EntryLog ? saveLog(entries, pieces) : savePermits(entries, pieces);
+    appendNumbers(numbers, state, limit.width);
+    const entries = state.entries?.[state.index];
+    if (entries instanceof EntryLog) return saveLog(entries, pieces);
+    return entries instanceof Permits ? savePermits(entries, pieces) : undefined;
   });
+  return { numbers, entries: lists.some((list) => list !== undefined) ? lists : undefined };
 }
 
 function saveLog(log: EntryLog, pieces: PiecePages | undefined): EntryList | PieceRange {
@@ -95,7 +104,7 @@ export function countEntries(entriesByLimit: KeyEntries | undefined): number {
   let count = 0;
   for (const entries of entriesByLimit) {
     if (entries === undefined) continue;
-    count += entries instanceof EntryLog ? entries.size : entries.held.size;
+    count += entries instanceof Permits ? entries.held.size : entries.size;
   }
   return count;
 }
@@ -104,39 +113,47 @@ export function countEntries(entriesByLimit: KeyEntries | undefined): number {
 
 /** @param pieces those on the pages before the key's own. */
 export function restoreState(saved: SavedState, pieces: readonly EntryList[], now: number): State {
-  const entries = restoreEntries(saved.limits, saved.entries, pieces);
-  const state = briefState(widthOf(saved.limits), now, entries);
-  state.numbers.set(saved.numbers, state.at);
+  const state = briefState(widthOf(saved.limits), now, freshEntries(saved.limits));
+  restoreCounts(saved.limits, saved, pieces, state);
   if (saved.metadata === undefined) return state;
-  return { ...state, metadata: restoreMetadata(saved.metadata, pieces) };
+  return { ...state, metadata: restoreMetadata(saved.metadata, pieces, now) };
 }
 
-function restoreMetadata(saved: SavedMetadata, pieces: readonly EntryList[]): KeyMetadata {
-  const inactive = saved.inactive.map(({ id, limit, numbers, entries }) => ({
-    id,
-    limit,
-    numbers: Float64Array.from(numbers),
-    entries: restoreEntries([limit], entries, pieces),
-  }));
+function restoreMetadata(
+  saved: SavedMetadata,
+  pieces: readonly EntryList[],
+  now: number,
+): KeyMetadata {
+  const inactive = saved.inactive.map((count) => {
+    const { id, limit } = count;
+    const state = freshState([limit], now);
+    restoreCounts([limit], count, pieces, state);
+    return { id, limit, numbers: state.numbers, entries: state.entries };
+  });
   return { ...saved, inactive };
 }
 
-function restoreEntries(
+/** Fills the state of an unused key. */
+function restoreCounts(
   limits: Limits,
-  savedByLimit: SavedEntries | undefined,
+  saved: SavedCounts,
   pieces: readonly EntryList[],
-): KeyEntries | undefined {
-  return savedByLimit?.map((saved, index) => {
-    if (saved === undefined) return undefined;
-    const lists = saved.kind === "pieces" ? pieces.slice(saved.from, saved.to) : [saved];
-    return joinEntries(limits[index]!, lists);
+  keyState: State,
+): void {
+  keyState.numbers.set(saved.numbers, keyState.at);
+  mapLimits(limits, keyState, (limit, state) => {
+    const list = saved.entries?.[state.index];
+    if (hasSpans(limit)) {
+      restoreSpans(limit, state, list?.kind === "log" ? list.numbers : undefined);
+    } else if (list !== undefined) {
+      const lists = list.kind === "pieces" ? pieces.slice(list.from, list.to) : [list];
+      fillEntries(state.entries![state.index], lists);
+    }
   });
 }
 
-/** Builds the log or the permits of a limit, from one saved list or from its pieces. */
-function joinEntries(limit: CompiledLimit, lists: readonly EntryList[]): KeyEntries[number] {
-  const entries = createEntries(limit);
-
+/** Fills a log or permits, from one saved list or from its pieces. */
+function fillEntries(entries: KeyEntries[number], lists: readonly EntryList[]): void {
   if (entries instanceof EntryLog) {
     // The layout is [movedUs, time, units, time, units, ...].
     const numbers = lists.flatMap((list) => (list.kind === "log" ? list.numbers : []));
@@ -150,5 +167,4 @@ function joinEntries(limit: CompiledLimit, lists: readonly EntryList[]): KeyEntr
       entries.add(id, units, expiresAt);
     }
   }
-  return entries;
 }

@@ -2,7 +2,7 @@
 // limits that count in windows: fixed, calendar and sliding ones.
 
 import { advance, type CompiledLimit, consumed, windowEnd } from "../../../algorithms/dispatch.ts";
-import { previousCountOf } from "../../../algorithms/sliding-window/arithmetic.ts";
+import { previousCountOf } from "../../../algorithms/sliding-window/counters.ts";
 import { type State, stateOfLimit } from "../../../algorithms/state/state.ts";
 import type { Policy } from "../../../policy/policy.ts";
 

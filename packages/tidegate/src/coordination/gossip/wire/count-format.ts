@@ -8,7 +8,7 @@
 import { DEFINITIONS } from "../../../algorithms/algorithms.ts";
 import { type CompiledLimit, isBucket } from "../../../algorithms/dispatch.ts";
 import { startsOnRequest } from "../../../algorithms/fixed-window/arithmetic.ts";
-import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { MAX_LIMITS, withCounters } from "../../../algorithms/limits.ts";
 import { type KeyMetadata, NO_METADATA } from "../../../algorithms/state/metadata.ts";
 import { createState, mapLimits, widthOf } from "../../../algorithms/state/state.ts";
 import { MAX_FILL_US } from "../../../algorithms/token-bucket/bucket-limit.ts";
@@ -134,7 +134,7 @@ function parseLimitsCached(text: string): readonly CompiledLimit[] {
 /** The string may be forged. So it must have supported limits, in exactly the form that we would write. */
 function parseLimits(text: string): CompiledLimit[] {
   try {
-    const limits = readLimits(text);
+    const limits = readLimits(text).map(withCounters);
     const areSupported = limits.length <= MAX_LIMITS && limits.every(isSupported);
     if (areSupported && writeLimits(limits) === text) return limits;
   } catch {

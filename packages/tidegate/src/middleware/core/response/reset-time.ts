@@ -55,29 +55,10 @@ function nextUnitMs(deciding: LimitDescription, decision: Decision): number {
     case "leaky-bucket":
       // All `used` units are back after resetAfterMs, one by one, so the first comes `used - 1` steps earlier.
       return resetAfterMs - ((used - 1) * deciding.windowMs) / limit;
-    case "sliding-window":
-      return nextUnitOfSlidingWindowMs(deciding, decision, used);
     default:
-      // All units of a fixed window return at its end. For a log, we know only when its last entry expires.
+      // All units of a fixed window return at its end. Of a sliding one, we know only when the last ones do.
       return resetAfterMs;
   }
-}
-
-/**
- * A sliding window has two counters. Units of the previous window return until the current one ends, and units of the
- * current window return during the next. The decision does not show how `used` is split, so assume the slower case.
- */
-function nextUnitOfSlidingWindowMs(
-  { windowMs }: LimitDescription,
-  { remaining, resetAfterMs }: Decision,
-  used: number,
-): number {
-  // The key may have used more than its limit, which `used` does not show.
-  if (remaining === 0) return resetAfterMs;
-
-  // A reset that is more than a window away means that the current window has units.
-  const untilWindowEndMs = resetAfterMs - windowMs;
-  return untilWindowEndMs > 0 ? untilWindowEndMs + windowMs / used : resetAfterMs / used;
 }
 
 /** Rounds up, to at least 1. */

@@ -14,7 +14,7 @@ import type { Policy } from "../../../policy/policy.ts";
 import type { Random } from "../../../ports/random.ts";
 import { recordName } from "../records.ts";
 import { findVictim, type KeptKeys } from "./eviction.ts";
-import { type KeyLocation, PolicyTables, stateAt } from "./policy-tables.ts";
+import { type KeyLocation, PolicyTables } from "./policy-tables.ts";
 
 /** Receives the events of a full store. */
 export interface RoomListener {
@@ -61,7 +61,7 @@ export class KeySpace extends PolicyTables {
     if (location === undefined) return freshState(policy.limits, now);
 
     const storedLimits = location.table.limitsOf(location.slot);
-    const state = stateAt(location, now);
+    const state = location.table.stateWithMetadata(location.slot, now);
     if (sameRules(storedLimits, policy.limits)) return viewOf(storedLimits, state);
     return carryOver(storedLimits, state, policy.limits, { isPeek: true });
   }

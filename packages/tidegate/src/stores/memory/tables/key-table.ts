@@ -12,7 +12,7 @@ import { carryOver } from "../../../algorithms/changed-limits.ts";
 import { type ClockStep, followClock } from "../../../algorithms/clock-step.ts";
 import { sameLimits, sameRules } from "../../../algorithms/compare-limits.ts";
 import { longestReset, peek } from "../../../algorithms/decide.ts";
-import { type CompiledLimit, isLimited } from "../../../algorithms/dispatch.ts";
+import { type CompiledLimit, hasSpans, isLimited } from "../../../algorithms/dispatch.ts";
 import {
   advanceMetadata,
   followClockMetadata,
@@ -49,6 +49,8 @@ export class KeyTable {
    * numbers alone. A mixed table stays mixed.
    */
   isMixed = false;
+  /** Whether it has had a sliding window, whose keys may get entries with any charge. */
+  mayHaveSpans: boolean;
   /** How often the table has shrunk, which moves keys to other slots. */
   shrinks = 0;
   /** The key in each slot; undefined if the slot is free. */
@@ -73,6 +75,7 @@ export class KeyTable {
 
   constructor(limits: Limits, usage: MemoryUsage) {
     this.#commonLimits = limits;
+    this.mayHaveSpans = limits.some(hasSpans);
     this.#width = widthOf(limits);
     this.#usage = usage;
     this.#extras = new SlotExtras(usage);
@@ -116,6 +119,11 @@ export class KeyTable {
     const numbers = this.#chunks[slot >> CHUNK_BITS]!;
     const at = (slot & CHUNK_MASK) * this.#width;
     return { numbers, at, now, entries: this.#extras.entries?.[slot], index: 0 };
+  }
+
+  /** Gives a key a list for its spans, if it may need one. Call it before a charge, and recountBytes() after it. */
+  prepareEntries(slot: number): void {
+    if (this.mayHaveSpans) this.#extras.openEntries(slot);
   }
 
   /** Like stateOf(), with the metadata. Plain checks need none, and are faster without. */
@@ -224,7 +232,9 @@ export class KeyTable {
    * key is converted at its next request. So a change of a policy costs no pass over a million keys.
    */
   expectLimits(limits: Limits): void {
-    if (this.isMixed || limits === this.#commonLimits) return;
+    if (limits === this.#commonLimits) return;
+    this.mayHaveSpans ||= limits.some(hasSpans);
+    if (this.isMixed) return;
 
     if (this.size === 0 || sameLimits(limits, this.#commonLimits)) {
       this.#commonLimits = limits;
@@ -256,8 +266,10 @@ export class KeyTable {
     for (let slot = FIRST_SLOT; slot < this.keys.length; slot += 1) {
       if (this.keys[slot] === undefined) continue;
 
+      this.prepareEntries(slot);
       const keyState = this.stateOf(slot, ANY_TIME);
       mapLimits(this.limitsOf(slot), keyState, (limit, state) => followClock(limit, state, step));
+      this.recountBytes(slot);
 
       const metadata = this.#extras.metadata?.[slot];
       if (metadata !== undefined) this.#setMetadata(slot, followClockMetadata(metadata, step));
@@ -297,8 +309,9 @@ export class KeyTable {
     }
   }
 
-  /** Updates the memory usage after a caller has changed the key's log or permits through its state. */
+  /** Updates the memory usage after a caller has changed the key's entries through its state. */
   recountBytes(slot: number): void {
+    this.#extras.closeEntries(slot);
     this.#extras.recountBytes(slot);
   }
 
@@ -313,6 +326,7 @@ export class KeyTable {
   #writeState(slot: number, state: State): void {
     this.writeNumbers(slot, state);
     this.#extras.setEntries(slot, state.entries);
+    this.#extras.closeEntries(slot);
     this.#setMetadata(slot, metadataOf(state));
   }
 

@@ -150,6 +150,8 @@ export class PolicyTables {
   }
 }
 
+/** Returns a view of a key, which the caller may change. */
 export function stateAt({ table, slot }: KeyLocation, now: number): State {
+  table.prepareEntries(slot);
   return table.stateWithMetadata(slot, now);
 }

@@ -1,5 +1,5 @@
 // The data that some keys of a KeyTable have besides their numbers, by slot:
-// - entries: the log of a sliding log, or the permits of a concurrency limit;
+// - entries: the log of a sliding log or window, or the permits of a concurrency limit;
 // - metadata: a block, the limits that the last request chose, and the counts of limits that are no longer in force;
 // - own limits, if the key was written under other limits than the table's.
 //
@@ -34,6 +34,18 @@ export class SlotExtras {
     this.entries ??= [];
     this.entries[slot] = entries;
     this.recountBytes(slot);
+  }
+
+  /** Gives a key an empty list of entries, unless it has a list. */
+  openEntries(slot: number): void {
+    this.entries ??= [];
+    this.entries[slot] ??= [];
+  }
+
+  /** Drops a key's list of entries if it is empty. */
+  closeEntries(slot: number): void {
+    const isEmpty = this.entries?.[slot]?.every((entries) => entries === undefined);
+    if (isEmpty) this.entries![slot] = undefined;
   }
 
   /** Metadata without any content is stored as undefined. */

@@ -6,6 +6,7 @@
 --   width                               the count of numbers in a state. All zeros is the state of an unused key
 --   mark                                the index of the number that identifies the units just taken, for a refund
 --   hasPeriods                          whether a state counts one window, and begins with the start of that window
+--   hasSpans                            whether a state also has the fields of sliding-window/key-spans.lua
 --   arity                               the count of the arguments of create()
 --   create(capacity, ...)               returns a limit, from the values of toLua() in the algorithm's definition.ts
 --   parseRule(rule, numbersIn)          returns the arguments of create() after the capacity; nil for another rule
@@ -23,6 +24,8 @@
 local CalendarWindow = require('calendar-window/arithmetic')
 local Concurrency = require('concurrency/arithmetic')
 local FixedWindow = require('fixed-window/arithmetic')
+local KeySpans = require('sliding-window/key-spans')
+local Numbers = require('numbers')
 local SlidingLog = require('sliding-log/arithmetic')
 local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
@@ -59,6 +62,23 @@ function Algorithms.find(code)
   algorithm.format = '<' .. string.rep('d', algorithm.width)
   definedByCode[code] = algorithm
   return algorithm
+end
+
+-- Returns the state of an unused key under a limit.
+function Algorithms.newState(limit)
+  local state = Numbers.zeros(limit.algorithm.width)
+  if limit.hasSpans then
+    KeySpans.clear(state)
+  end
+  return state
+end
+
+function Algorithms.copyState(state)
+  local copy = {}
+  for name, value in pairs(state) do
+    copy[name] = value
+  end
+  return copy
 end
 
 return Algorithms

@@ -1,14 +1,16 @@
 -- Decides whether a denial may start a block. Twin of memory/certain-excess.ts.
 --
 -- A denial that rests on a guess must not, because the caller may be within its limit. There are two such guesses: the
--- estimates that open reservations hold, and the weighted count of a sliding window. But a flood must still be blocked,
--- and these guesses may deny all of it. So such denials are added to a tally, and the excess is certain once the tally
--- alone is above the limit. tallies.lua stores them.
+-- estimates that open reservations hold, and the oldest units of a sliding window, which may have left already. But a
+-- flood must still be blocked, and these guesses may deny all of it. So such denials are added to a tally, and the
+-- excess is certain once the tally alone is above the limit. tallies.lua stores them.
 --
 -- Example: under a limit of 100, a reservation holds 100 units that it may never use. The first 100 requests that it
 -- keeps out within one second are only denied. The next one starts a block.
 
+local Call = require('call')
 local Holds = require('holds')
+local SlidingWindow = require('sliding-window/arithmetic')
 local Tallies = require('tallies')
 local TokenBucket = require('token-bucket/arithmetic')
 local WindowCount = require('window-count')
@@ -43,14 +45,17 @@ local function additionFor(key, index, cost)
     return { name = tallyName(DENIED_BY_HOLDS, index), windowUs = Holds.RETRY_US, minTotal = 0, amount = 1 }
   end
 
-  -- The second guess: the cost would fit without the weight of the previous window.
+  -- The second guess: the cost would fit without a span that has begun to leave.
   if limit.kind ~= 'sliding-window' then
     return NO_GUESS
   end
-  local spent = math.max(state[WindowCount.COUNT] - held, 0)
-  if spent + cost > limit.capacity then
+  local certainUnits = SlidingWindow.unitsAfter(state, Call.now - limit.windowUs)
+  if math.max(certainUnits - held, 0) + cost > limit.capacity then
     return NO_GUESS
   end
+
+  local windowStart = Call.now - Call.now % limit.windowUs
+  local spent = math.max(SlidingWindow.unitsAfter(state, windowStart - 1) - held, 0)
 
   -- This tally counts the units that the caller has asked for. An allowed request may be the retry of a denied one, so
   -- the spent units are not added to it. It is only raised to them if it is lower.

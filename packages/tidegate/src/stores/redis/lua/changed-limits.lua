@@ -20,12 +20,12 @@
 -- The `id` of a limit is its name, or else its period. Its `rule` is its algorithm with the settings that give a state
 -- its meaning, and its `countId` joins both (rules.lua).
 
+local Algorithms = require('algorithms')
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local Counts = require('counts')
 local Entries = require('entries')
 local Metadata = require('metadata')
-local Numbers = require('numbers')
 local Rules = require('rules')
 local SameLimit = require('same-limit')
 local SlidingLog = require('sliding-log/arithmetic')
@@ -99,18 +99,23 @@ end
 local function continueCount(count, limit)
   local oldLimit, oldState = count.limit, count.state
   if oldLimit.rule == limit.rule then
-    return { unpack(oldState) }
+    return Algorithms.copyState(oldState)
   elseif limit.kind == 'calendar-window' then
     return CalendarWindow.move(limit, oldState)
   end
 
-  local state = Numbers.zeros(limit.algorithm.width)
+  local state = Algorithms.newState(limit)
   if limit.kind == 'bucket' then
     TokenBucket.setLevel(limit, state, TokenBucket.levelOf(oldLimit, oldState))
   elseif limit.kind == 'sliding-window' then
-    SlidingWindow.fill(limit, state, SlidingLog.entriesOf(oldLimit, oldState))
+    limit.algorithm.advance(limit, state)
+    for _, span in ipairs(SlidingLog.listEnds(oldLimit, oldState)) do
+      SlidingWindow.chargeSpan(limit, state, span)
+    end
   elseif limit.kind == 'sliding-log' then
-    SlidingLog.fill(limit, state, SlidingWindow.newestWindow(oldState))
+    for _, span in ipairs(SlidingWindow.listEnds(oldLimit, oldState)) do
+      SlidingLog.chargeSpan(limit, state, span)
+    end
   end
   return state
 end
@@ -118,7 +123,7 @@ end
 -- Returns the state of a limit that has no count. A key keeps only so many inactive counts, and merges the others into
 -- one (counts.lua). This limit's may be among those, so it starts with the merged units.
 local function startCount(limit, merged)
-  local state, units = Numbers.zeros(limit.algorithm.width), Counts.mergedUnits(merged)
+  local state, units = Algorithms.newState(limit), Counts.mergedUnits(merged)
   if units > 0 and limit.kind ~= 'concurrency' then
     limit.algorithm.advance(limit, state)
     limit.algorithm.take(limit, state, math.min(units, limit.capacity))
@@ -140,7 +145,7 @@ end
 -- Converts the value of a key, whose rules begin at the byte `rulesAt`, and updates its inactive counts. Returns the
 -- states for the key's limits, and the offset after the old states; nil if the value is malformed.
 function ChangedLimits.carryOver(key, rulesAt)
-  local counts, ledgerAt = Counts.decode(key.value, rulesAt, key.name)
+  local counts, ledgerAt = Counts.decode(key.value, rulesAt, key.name, key.trailer)
   if not counts or #counts == 0 then
     return nil
   end

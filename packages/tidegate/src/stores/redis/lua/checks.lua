@@ -14,9 +14,9 @@ local Checks = {}
 
 -- Appends the state of each limit in the short form. Its first number is relative to now and doubled, which leaves the
 -- lowest bit free: that of the first limit tells whether the cost was taken.
-local function pushShortStates(key, isTaken)
+local function pushShortStates(key, isTaken, waits)
   for index, limit in ipairs(key.limits) do
-    local state = key.states[index]
+    local state = KeyState.summarize(key, index)
     local takenBit = isTaken and index == 1 and 1 or 0
     Reply.push(2 * (state[1] - Call.now) + takenBit)
 
@@ -24,6 +24,9 @@ local function pushShortStates(key, isTaken)
       for number = 2, #state do
         Reply.push(state[number])
       end
+    end
+    if limit.hasSpans then
+      Reply.pushWait(waits and waits[index] or 0)
     end
   end
 end
@@ -34,7 +37,7 @@ local function checkOnce(position, cost)
   local watchedParts = key.policy.hasThresholds and { { position = position } }
   local levelsBefore = watchedParts and Levels.ofParts(watchedParts)
 
-  local delay = KeyState.peek(key, cost)
+  local delay = KeyState.peek(key, cost < 0 and -1 - cost or cost)
   local isTaken = cost >= 0 and not KeyState.denies(delay)
   local heldUnits = not isTaken and key.ledger and Holds.heldUnits(key) or 0
   Answers.pushPrefix(key, heldUnits, '')
@@ -42,7 +45,7 @@ local function checkOnce(position, cost)
   if isTaken then
     KeyState.take(key, cost)
   end
-  pushShortStates(key, isTaken)
+  pushShortStates(key, isTaken, delay and delay.waits)
 
   if levelsBefore then
     Levels.push(levelsBefore, Levels.ofParts(watchedParts))

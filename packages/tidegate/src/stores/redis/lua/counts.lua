@@ -1,18 +1,21 @@
 -- Counts: stored states together with the limits that wrote them. They are needed if the limits of a key have changed.
 -- A count is a table { limit, state, index }, and a list of counts is stored as:
 --
---   the text of each limit (rules.lua), with ";" between them | "|" | the state of each limit, as doubles
+--   the text of each limit (rules.lua), with ";" between them | "|" | the state of each limit, as doubles | trailer
 --
 -- A count that no present limit continues becomes inactive: it stays in the key's metadata until it expires, in case
 -- the change is undone. If there are too many, some are folded into one upper bound, the merged count. That stands for
 -- `units` until the instant `from`, and then falls evenly to 0 at the instant `ends`.
 -- Twin of LimitCount and MergedCount in algorithms/state/metadata.ts.
 
+local Algorithms = require('algorithms')
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local Numbers = require('numbers')
 local Rules = require('rules')
 local SlidingLog = require('sliding-log/arithmetic')
+local SlidingWindow = require('sliding-window/arithmetic')
+local StoredSpans = require('sliding-window/stored-spans')
 
 local Counts = {}
 
@@ -32,8 +35,17 @@ local function isUnknown(limit)
   return not limit.kind
 end
 
+local function listLimitsAndStates(counts)
+  local limits, states = {}, {}
+  for index, count in ipairs(counts) do
+    limits[index], states[index] = count.limit, count.state
+  end
+  return limits, states
+end
+
 -- Returns the counts in a text from byte `offset` on, and the offset after them; nil if they are malformed.
-function Counts.decode(text, offset, keyName)
+-- `trailer` has the spans of their sliding windows, see stored-spans.lua.
+function Counts.decode(text, offset, keyName, trailer)
   local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
   if not rules then
     return nil
@@ -58,6 +70,9 @@ function Counts.decode(text, offset, keyName)
     end
     counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
   end
+
+  local limits, states = listLimitsAndStates(counts)
+  StoredSpans.readAll(limits, states, trailer)
   return counts, stateAt
 end
 
@@ -65,16 +80,18 @@ end
 -- An unused state is all zeros, and decode() ignores the zeros that are left over.
 function Counts.emptyOf(rules)
   local zeros = string.rep('\0', Numbers.BYTES * MAX_POLICY_WIDTH)
-  return Counts.decode(rules .. '|' .. zeros, 1, '')
+  return Counts.decode(rules .. '|' .. zeros, 1, '', '')
 end
 
 function Counts.encode(counts)
-  local texts, states = {}, ''
+  local texts, numbers = {}, ''
   for index, count in ipairs(counts) do
     texts[index] = count.limit.text
-    states = states .. struct.pack(Numbers.formatOf(#count.state), unpack(count.state))
+    numbers = numbers .. struct.pack(Numbers.formatOf(#count.state), unpack(count.state))
   end
-  return table.concat(texts, ';') .. '|' .. states
+
+  local limits, states = listLimitsAndStates(counts)
+  return StoredSpans.appendAll(table.concat(texts, ';') .. '|' .. numbers, limits, states, false)
 end
 
 -- Returns the instant from which a count is as if never used, but not one before now. An unknown count ends at once.
@@ -83,7 +100,8 @@ function Counts.endOf(count)
   if isUnknown(limit) then
     return now
   end
-  return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
+  local endOf = limit.hasSpans and SlidingWindow.endOf or limit.algorithm.unusedFrom
+  return math.max(endOf(limit, count.state), now)
 end
 
 -- Returns the units in use that another limit can take over. It neither changes the count nor reads its entries.
@@ -97,7 +115,7 @@ function Counts.usedOf(count)
     return CalendarWindow.lastingUnits(count.state)
   end
 
-  local copy = { unpack(count.state) }
+  local copy = Algorithms.copyState(count.state)
   limit.algorithm.advance(limit, copy)
   return limit.algorithm.consumed(limit, copy)
 end

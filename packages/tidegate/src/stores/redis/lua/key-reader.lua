@@ -1,10 +1,12 @@
 -- Decodes the stored value of a key into the table that keys.lua describes. key-writer.lua does the reverse.
 --
---   optional metadata | rules | "|" | the state of each limit, as doubles | optional ledger
+--   optional metadata | rules | "|" | the state of each limit, as doubles | optional ledger | optional trailer
 --
 -- The metadata has the key's block and plan (metadata.lua), the rules name its limits (rules.lua), and the ledger has
--- its open reservations (ledger.lua). The header of a policy is all before the states, for a key without a block.
+-- its open reservations (ledger.lua). The trailer has the spans of its sliding windows (stored-spans.lua). The header of
+-- a policy is all before the states, for a key without a block.
 
+local Algorithms = require('algorithms')
 local Call = require('call')
 local ChangedLimits = require('changed-limits')
 local Entries = require('entries')
@@ -14,12 +16,13 @@ local Metadata = require('metadata')
 local Numbers = require('numbers')
 local Policies = require('policies')
 local Reply = require('reply')
+local StoredSpans = require('sliding-window/stored-spans')
 
 local KeyReader = {}
 
--- Returns the states of a policy's limits from byte `offset` on, or nil if they are malformed; and the next offset.
-local function readStates(policy, value, offset)
-  local limits = policy.limits
+-- Returns the states of a key's limits from byte `offset` on, or nil if they are malformed; and the next offset.
+local function readStates(key, offset)
+  local limits, value = key.policy.limits, key.value
   local states = { nil } -- the nil makes room for one state, so that the table need not grow
   for index = 1, #limits do
     local algorithm = limits[index].algorithm
@@ -30,6 +33,10 @@ local function readStates(policy, value, offset)
     end
     states[index] = state
     offset = offset + Numbers.BYTES * algorithm.width
+  end
+
+  if states and key.policy.hasSpans then
+    StoredSpans.readAll(limits, states, key.trailer)
   end
   return states, offset
 end
@@ -42,7 +49,7 @@ local function readUsualValue(key)
     return false
   end
 
-  local states, ledgerAt = readStates(policy, value, statesAt)
+  local states, ledgerAt = readStates(key, statesAt)
   if not states then
     return false
   end
@@ -66,7 +73,7 @@ local function readUnusualValue(key)
   local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
   local states, ledgerAt
   if hasSameRules and Numbers.fitIn(value, statesAt, policy.width) then
-    states, ledgerAt = readStates(policy, value, statesAt)
+    states, ledgerAt = readStates(key, statesAt)
   else
     states, ledgerAt = ChangedLimits.carryOver(key, rulesAt)
   end
@@ -86,7 +93,7 @@ local function startUnused(key, isPeek)
   key.states, key.metadata = { nil }, Metadata.NONE -- room for one state
   for index = 1, #key.limits do
     local limit = key.limits[index]
-    key.states[index] = Numbers.zeros(limit.algorithm.width)
+    key.states[index] = Algorithms.newState(limit)
     if limit.entries and not isPeek then
       Entries.delete(limit.entries)
     end
@@ -104,6 +111,7 @@ function KeyReader.read(position, isPeek)
     metadata = Metadata.NONE,
     ledger = nil,
     value = Call.values[position],
+    trailer = '',
     oldEnd = 0,
   }
   if policy.hasEntries then
@@ -111,6 +119,7 @@ function KeyReader.read(position, isPeek)
   end
 
   if key.value then
+    key.value, key.trailer = StoredSpans.split(key.value)
     local isRead = readUsualValue(key)
     if isRead or readUnusualValue(key) then
       return key

@@ -4,6 +4,7 @@
 -- other, but never denies.
 
 local Metadata = require('metadata')
+local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
 
 local KeyState = {}
@@ -87,6 +88,12 @@ function KeyState.charge(key, units)
     limit.algorithm.advance(limit, state)
     limit.algorithm.charge(limit, state, unitsToTake(limit, state, units))
   end
+end
+
+-- Returns the numbers that the client gets for the advanced state of one limit.
+function KeyState.summarize(key, index)
+  local limit, state = key.limits[index], key.states[index]
+  return limit.hasSpans and { SlidingWindow.summarize(limit, state) } or state
 end
 
 -- Returns the instant from which all limits of a key are as if never used, or any past one.

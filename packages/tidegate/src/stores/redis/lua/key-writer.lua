@@ -8,12 +8,13 @@ local KeyState = require('key-state')
 local Ledger = require('ledger')
 local Metadata = require('metadata')
 local Numbers = require('numbers')
+local StoredSpans = require('sliding-window/stored-spans')
 
 local KeyWriter = {}
 
 local now = Call.now
 
--- Returns the new value of a key, and the instant until which its metadata or its ledger is needed.
+-- Returns the new value of a key without its trailer, and the instant until which its metadata or ledger is needed.
 local function encodeValue(key)
   local header, neededUntil = key.policy.header, 0
   if key.metadata ~= key.policy.metadata then
@@ -51,6 +52,9 @@ end
 -- Then `statesEnd` is in 3 s, and the key expires at `newEnd`, in 60 s.
 function KeyWriter.write(key)
   local value, neededUntil = encodeValue(key)
+  if key.policy.hasSpans then
+    value = StoredSpans.appendAll(value, key.limits, key.states, key.ledger or key.endedLedger)
+  end
   local unusedFrom = KeyState.unusedFrom(key)
   local statesEnd = Numbers.later(unusedFrom, now)
   local newEnd = Numbers.later(neededUntil, statesEnd)
@@ -66,7 +70,7 @@ function KeyWriter.write(key)
     return
   end
 
-  local hasChanged = value ~= key.value
+  local hasChanged = not key.value or value ~= key.value .. key.trailer
   if hasChanged then
     Expiry.write(key.name, value, newEnd, key.oldEnd)
   end

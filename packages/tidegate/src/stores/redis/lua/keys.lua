@@ -10,7 +10,8 @@
 --   metadata      its block, the plan of its last charge, and the counts of limits that it had before
 --   ledger        its holds, refunds and last reset; nil if it has none
 --   endedLedger   the stored form of a ledger that has ended, which is written back unchanged; optional
---   value         the stored string; false if the key is missing
+--   value         the stored string without its trailer; false if the key is missing
+--   trailer       the stored spans of its sliding windows, or ''
 --   oldEnd        an instant that its expiry in Redis covers; 0 if that is unknown
 
 local Call = require('call')

@@ -20,6 +20,7 @@
 local Call = require('call')
 local Counts = require('counts')
 local Numbers = require('numbers')
+local StoredSpans = require('sliding-window/stored-spans')
 
 local Metadata = {}
 
@@ -100,11 +101,11 @@ end
 function Metadata.loadInactive(key)
   local metadata = unshare(key)
   if not metadata.inactive then
-    local text = metadata.inactiveText
+    local text, trailer = StoredSpans.split(metadata.inactiveText)
     local merged = #text > MERGED_BYTES and Numbers.read(text, 1, MERGED_NUMBERS) or { 0, 0, 0 }
     local units, from, ends = unpack(merged)
     metadata.merged = { units = units, from = from, ends = ends }
-    metadata.inactive = Counts.decode(text, MERGED_BYTES + 1, key.name) or {}
+    metadata.inactive = Counts.decode(text, MERGED_BYTES + 1, key.name, trailer) or {}
   end
   return metadata.inactive, metadata.merged
 end

@@ -11,6 +11,7 @@
 -- states. A mark identifies the units just taken, for a refund. All times are in microseconds.
 
 local Holds = require('holds')
+local KeyState = require('key-state')
 local Metadata = require('metadata')
 local Numbers = require('numbers')
 local Refunds = require('refunds')
@@ -42,7 +43,7 @@ local function pushDetails(key, details)
 
   local waits, units = details.waits, details.units
   for index, limit in ipairs(key.policy.limits) do
-    local mark = units and key.states[index][limit.algorithm.mark] or 0
+    local mark = units and KeyState.summarize(key, index)[limit.algorithm.mark] or 0
     if details.refunds and limit.isTokenBucket then
       mark = Refunds.issueMark(details.refunds[index], mark)
     end
@@ -75,7 +76,7 @@ function PartAnswer.push(key, flags, details)
 
   Reply.push(flags)
   for index = 1, #key.states do
-    local state = key.states[index]
+    local state = KeyState.summarize(key, index)
     for number = 1, #state do
       Reply.push(state[number])
     end

@@ -2,12 +2,13 @@
 -- second stage, such as one with a block or with changed limits. main.lua describes the stages.
 --
 -- The checks of a key are given by their costs: a list such as [1, 5, -1], a single number, or true for one check of
--- cost 1, which Redis reads faster than a number. A cost of -1 only peeks.
+-- cost 1, which Redis reads faster than a number. A peek at the cost 5 is written as -6.
 --
 -- The answer to a check is the state of each limit, in a short form, since each digit costs time:
 --   - The first number is an instant. It is sent relative to now, and doubled.
 --   - If the cost was taken, the very first number is raised by 1, and so is odd.
 --   - A bucket without fractions of microseconds sends only its first number.
+--   - A sliding window adds its wait.
 --   - A calendar window whose last three numbers are zeros leaves them out, and negates the number before them.
 
 local Call = require('call')
@@ -56,7 +57,8 @@ local function runCheck(key, policyAt, cost)
   local mode = { isCheck = true, isTaking = cost > 0, isHeld = false }
 
   repeat
-    local result = PlainKey.decide(policyAt, key.value, cost, mode)
+    local result = PlainKey.decide(policyAt, key.value, isPeek(cost) and -1 - cost or cost, mode)
+    PlainKey.appendSpans(result, result.valueWithLedger)
     local needsSecondAttempt = false
 
     if result.isDeferred or mustReportHolds(result, policyAt, cost) then

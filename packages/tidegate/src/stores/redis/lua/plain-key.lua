@@ -4,7 +4,9 @@
 -- It handles a key that is new, or was last written under the same plain limits (buckets and windows). It builds the
 -- new value while it reads the old one, limit by limit:
 --
---   header of the policy | state of each limit, as doubles | optionally a ledger of reservations, see ledger.lua
+--   header of the policy | state of each limit, as doubles | optional ledger | optional trailer
+--
+-- The ledger has the reservations (ledger.lua), and the trailer the spans of sliding windows (stored-spans.lua).
 --
 -- For each limit, decideLimit() reads the old state, advances it to now, takes the cost, and appends the new state to
 -- the reply and to the new value. The `result` collects the outcome, and the `cursor` walks along the policy's limits.
@@ -16,11 +18,13 @@
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local FixedWindow = require('fixed-window/arithmetic')
+local KeySpans = require('sliding-window/key-spans')
 local Ledger = require('ledger')
 local Numbers = require('numbers')
 local PlainState = require('plain-state')
 local Policies = require('policies')
 local SlidingWindow = require('sliding-window/arithmetic')
+local StoredSpans = require('sliding-window/stored-spans')
 local TokenBucket = require('token-bucket/arithmetic')
 local WindowCount = require('window-count')
 
@@ -50,6 +54,16 @@ local function writeState(result, cursor, state, width)
   end
 end
 
+-- Reads the next section of the old value's trailer. Counters without their spans are left to the second stage.
+local function readSpans(result, cursor, state, oldValue)
+  if not cursor.trailerAt then
+    local trailerAt = StoredSpans.findTrailer(oldValue)
+    cursor.trailerAt, cursor.sectionAt = trailerAt, trailerAt
+  end
+  local nextAt = StoredSpans.readSection(state, oldValue, cursor.sectionAt)
+  cursor.sectionAt, result.isDeferred = nextAt, not nextAt
+end
+
 -- Decides the limit at the cursor, and moves the cursor to the next one.
 local function decideLimit(result, cursor, oldValue, cost, mode)
   -- plainLimit() is a directive of the linker (scripts/lua/README.md). It picks the algorithm by the code at `limitAt`,
@@ -66,6 +80,9 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
 
   -- The state of a new key is all zeros.
   local state = { 0, 0, 0, 0, 0, 0 }
+  if algorithm.hasSpans then
+    KeySpans.clear(state)
+  end
   if oldValue then
     if not Numbers.fitIn(oldValue, result.offset, algorithm.width) then
       result.isDeferred = true
@@ -76,6 +93,13 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
     if not PlainState.isValid(state, algorithm.width) then
       result.isDeferred = true
       return
+    end
+
+    if algorithm.hasSpans then
+      readSpans(result, cursor, state, oldValue)
+      if result.isDeferred then
+        return
+      end
     end
 
     local oldEnd = algorithm.unusedFrom(limit, state)
@@ -100,12 +124,19 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
     result.periodStart = later(state[WindowCount.START], result.periodStart)
   end
 
-  PlainState.pushToReply(limit, state, algorithm.width, mode.isCheck)
+  if algorithm.hasSpans then
+    PlainState.pushSpansToReply(limit, state, waitUs, mode.isCheck)
+    local section = StoredSpans.encodeSection(state)
+    result.sections = result.sections and result.sections .. section or section
+  else
+    PlainState.pushToReply(limit, state, algorithm.width, mode.isCheck)
+  end
   writeState(result, cursor, state, algorithm.width)
 end
 
 -- Copies the ledger of the old value to the new one. It keeps the key alive until its own end.
 local function keepLedger(result, oldValue)
+  result.valueWithLedger = oldValue
   local ledgerEnd = Ledger.readEnd(oldValue, result.offset)
   if not (ledgerEnd and isInRange(ledgerEnd)) then
     result.isDeferred = true
@@ -133,6 +164,8 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
     offset = #header + 1, -- the next byte of the old value; in the end, the first of its ledger
     mayHaveHolds = false, -- whether reservations may hold units of the key
     periodStart = 0, -- the start of the newest fixed or calendar window
+    valueWithLedger = nil, -- if the old value has a ledger: that value, without its trailer
+    sections = nil, -- the spans of the sliding windows, for appendSpans()
   }
 
   -- A key with a block, another plan or other limits has another header.
@@ -145,15 +178,25 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
     lastItemAt = Policies.firstChecksAt(policyAt) - 1,
     pendingFirst = nil, -- see writeState()
     pendingSecond = nil,
+    trailerAt = nil, -- see readSpans()
+    sectionAt = nil,
   }
   while hasMoreLimits(cursor) and not result.isDeferred do
     decideLimit(result, cursor, oldValue, cost, mode)
   end
 
-  if oldValue and #oldValue >= result.offset and not result.isDeferred then
-    keepLedger(result, oldValue)
+  if oldValue and (cursor.trailerAt or #oldValue + 1) > result.offset and not result.isDeferred then
+    keepLedger(result, cursor.trailerAt and string.sub(oldValue, 1, cursor.trailerAt - 1) or oldValue)
   end
   return result
+end
+
+-- Completes the new value in a result of decide(), once its ledger is final.
+function PlainKey.appendSpans(result, hasLedger)
+  if result.sections and not result.isDeferred then
+    local value = StoredSpans.append(result.value, result.sections, hasLedger)
+    result.value = value
+  end
 end
 
 return PlainKey

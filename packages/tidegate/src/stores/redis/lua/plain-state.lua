@@ -8,6 +8,7 @@ local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local Numbers = require('numbers')
 local Reply = require('reply')
+local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
 
 local PlainState = {}
@@ -43,9 +44,7 @@ function PlainState.pushToReply(limit, state, width, isShort)
   end
 
   Reply.push(state[2])
-  if width == SLIDING_WIDTH then
-    Reply.push(state[3])
-  elseif width == CALENDAR_WIDTH and isShort and CalendarWindow.endsWithZeros(state) then
+  if width == CALENDAR_WIDTH and isShort and CalendarWindow.endsWithZeros(state) then
     -- The sign tells the client that the zeros are left out.
     Reply.push(-state[3])
   elseif width == CALENDAR_WIDTH then
@@ -53,6 +52,17 @@ function PlainState.pushToReply(limit, state, width, isShort)
     Reply.push(state[4])
     Reply.push(state[5])
     Reply.push(state[6])
+  end
+end
+
+-- Like pushToReply(), for a sliding window. The client cannot calculate its wait without the spans, so a check gets it.
+function PlainState.pushSpansToReply(limit, state, waitUs, isShort)
+  local last, units, first = SlidingWindow.summarize(limit, state)
+  Reply.push(isShort and 2 * (last - now) or last)
+  Reply.push(units)
+  Reply.push(first)
+  if isShort then
+    Reply.pushWait(waitUs)
   end
 end
 

@@ -58,7 +58,8 @@ local function canBeTaken(result)
 end
 
 -- Adds a hold of `cost` units to the ledger in a result of PlainKey.decide(), or defers the key to the second stage.
-local function addHold(result, oldValue, cost, ttlUs)
+local function addHold(result, cost, ttlUs)
+  local oldValue = result.valueWithLedger
   local ledgerEnd, resetAt, oldEntries = Ledger.readWithoutRefunds(oldValue, result.offset)
   if not ledgerEnd then
     result.isDeferred = true
@@ -75,7 +76,7 @@ local function addHold(result, oldValue, cost, ttlUs)
   ledgerEnd = Numbers.later(hold.ends, ledgerEnd)
   result.newEnd = Numbers.later(ledgerEnd, result.newEnd)
 
-  -- Replace the old ledger, which begins at `offset`. The value of a new key has none.
+  -- Replace the old ledger, if there is one. It begins at `offset`.
   local states = oldValue and string.sub(result.value, 1, result.offset - 1) or result.value
   local ledgerHead = Ledger.encodeHead(ledgerEnd, resetAt, entries)
   result.value = states .. ledgerHead .. entries
@@ -83,7 +84,7 @@ end
 
 -- Turns an allowed part into a reserved one: holds its units, completes its answer, and adds it to the record.
 local function reservePart(take, part, result)
-  addHold(result, part.oldValue, part.cost, argumentOf(take, RECORD_TTL_US))
+  addHold(result, part.cost, argumentOf(take, RECORD_TTL_US))
   if result.isDeferred then
     return
   end
@@ -103,15 +104,15 @@ local function decidePart(take, partAt, policyAtByKey)
     position = position,
     cost = CommandList.costOf(partAt),
     policyAt = policyAtByKey[position],
-    oldValue = values[position],
     answerAt = Reply.length,
   }
   local mode = { isCheck = false, isTaking = true, isHeld = isReservation(take) }
-  local result = PlainKey.decide(part.policyAt, part.oldValue, part.cost, mode)
+  local result = PlainKey.decide(part.policyAt, values[position], part.cost, mode)
 
   if isReservation(take) and canBeTaken(result) then
     reservePart(take, part, result)
   end
+  PlainKey.appendSpans(result, result.valueWithLedger or isReservation(take))
   return result
 end
 

@@ -8,6 +8,7 @@ local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local Entries = require('entries')
 local Keys = require('keys')
+local KeySpans = require('sliding-window/key-spans')
 local Ledger = require('ledger')
 local Metadata = require('metadata')
 local Reply = require('reply')
@@ -31,6 +32,9 @@ local function clearLimit(limit, state, clearsPrevious)
 
   for number = 1, #state do
     state[number] = 0
+  end
+  if limit.hasSpans then
+    KeySpans.clear(state)
   end
   return nil
 end

@@ -21,8 +21,7 @@ local function chargeSpan(limit, state, span, takesDebt)
   elseif limit.kind == 'fixed-window' then
     return FixedWindow.chargeSpan(limit, state, span)
   elseif limit.kind == 'sliding-window' then
-    -- A soft window denies nobody, so it can count everything.
-    return SlidingWindow.chargeSpan(limit, state, span, takesDebt or limit.isSoft)
+    return SlidingWindow.chargeSpan(limit, state, span)
   elseif limit.kind == 'calendar-window' then
     return CalendarWindow.chargeSpan(limit, state, span)
   elseif limit.kind == 'sliding-log' then

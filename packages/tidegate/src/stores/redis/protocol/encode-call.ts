@@ -43,6 +43,7 @@ const ARGUMENTS_BEFORE_KEYS = 3;
 const POLICY_SEPARATOR = ',"",';
 const NO_CHECKS = ",false";
 const ONE_CHECK_OF_COST_1 = ",true";
+/** A peek is sent as this, less its cost. */
 const PEEK_COST = -1;
 
 /**
@@ -80,7 +81,7 @@ export function encodeCall(
 
 /** Adds a check to a key that is not listed. */
 export function addCheck(callKey: CallKey, check: PendingCheck): void {
-  const cost = check.isPeek ? PEEK_COST : check.cost;
+  const cost = check.isPeek ? PEEK_COST - check.cost : check.cost;
   if (callKey.checks.length === 0) {
     // The empty list is shared. Also, to push to an empty list would reserve room for 17 checks.
     callKey.checks = [check];

@@ -1,0 +1,106 @@
+// The spans of one key under a sliding window, the oldest first. Lua twin: key-spans.lua.
+//
+// The three numbers of the state are one span, and most keys need no other. A key that does gets a SpanLog among its
+// entries, and its numbers then sum up the units that count at the state's `now`. So a decision can always be described
+// from the numbers alone, and a remote store need not send the log.
+
+import type { State } from "../state/state.ts";
+import { SpanLog } from "./span-log.ts";
+import { createSpan, hasSingleUnits, type WindowSpan } from "./window-span.ts";
+
+// The state of a key, from numbers[at] on.
+const LAST = 0;
+const UNITS = 1;
+const FIRST = 2;
+export const SLIDING_WINDOW_WIDTH = 3;
+
+const NO_SPAN: WindowSpan = { first: 0, last: 0, units: 0, steps: 1 };
+
+function logOf({ entries, index }: State): SpanLog | undefined {
+  return entries?.[index] as SpanLog | undefined;
+}
+
+/** Returns the span in the numbers of a state. That of an unused key has no units. */
+export function summaryOf({ numbers, at }: State): WindowSpan {
+  return createSpan(numbers[at + FIRST]!, numbers[at + LAST]!, numbers[at + UNITS]!);
+}
+
+export function setSummary(
+  { numbers, at }: State,
+  first: number,
+  last: number,
+  units: number,
+): void {
+  numbers[at + FIRST] = first;
+  numbers[at + LAST] = last;
+  numbers[at + UNITS] = units;
+}
+
+export function countSpans(state: State): number {
+  return logOf(state)?.size ?? Math.min(state.numbers[state.at + UNITS]!, 1);
+}
+
+/** Returns the units of all spans, including those of the oldest that no longer count. */
+export function sumUnits(state: State): number {
+  return logOf(state)?.units ?? state.numbers[state.at + UNITS]!;
+}
+
+export function spanAt(state: State, index: number): WindowSpan {
+  const log = logOf(state);
+  return log === undefined ? summaryOf(state) : log.at(index);
+}
+
+export function listSpans(state: State): WindowSpan[] {
+  return Array.from({ length: countSpans(state) }, (_, index) => spanAt(state, index));
+}
+
+// After the next three, the numbers of a state with a log are out of date.
+
+export function setSpan(state: State, index: number, span: WindowSpan): void {
+  if (logOf(state) === undefined && hasSingleUnits(span)) {
+    setSummary(state, span.first, span.last, span.units);
+  } else {
+    openLog(state).set(index, span);
+  }
+}
+
+export function insertSpan(state: State, index: number, span: WindowSpan): void {
+  if (logOf(state) === undefined && countSpans(state) === 0 && hasSingleUnits(span)) {
+    setSummary(state, span.first, span.last, span.units);
+  } else {
+    openLog(state).insert(index, span);
+  }
+}
+
+export function removeSpan(state: State, index: number): void {
+  const log = logOf(state);
+  log?.remove(index);
+  if (log === undefined || log.size === 0) dropLog(state, NO_SPAN);
+}
+
+/** Drops a log that the numbers can replace. Returns the log if it is still needed. */
+export function shrinkLog(state: State): SpanLog | undefined {
+  const log = logOf(state);
+  if (log === undefined || log.size > 1 || log.movedUs !== 0) return log;
+
+  const only = log.at(0);
+  if (!hasSingleUnits(only)) return log;
+  dropLog(state, only);
+  return undefined;
+}
+
+function dropLog(state: State, { first, last, units }: WindowSpan): void {
+  setSummary(state, first, last, units);
+  if (logOf(state) !== undefined) state.entries![state.index] = undefined;
+}
+
+/** Returns the log of a state, and creates it if necessary. The state must have a list of entries. */
+export function openLog(state: State): SpanLog {
+  let log = logOf(state);
+  if (log === undefined) {
+    log = new SpanLog();
+    if (countSpans(state) > 0) log.insert(0, summaryOf(state));
+    state.entries![state.index] = log;
+  }
+  return log;
+}

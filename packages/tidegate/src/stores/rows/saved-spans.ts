@@ -1,0 +1,55 @@
+// Saves and restores a sliding window. Its saved numbers are two counters (stored-counters.ts), and its spans are a list
+// beside them: how far steps of the clock have moved them, and then the first time, last time, units and steps of each.
+
+import { type SlidingWindowLimit, summarize } from "../../algorithms/sliding-window/arithmetic.ts";
+import {
+  insertSpan,
+  listSpans,
+  openLog,
+  setSummary,
+} from "../../algorithms/sliding-window/key-spans.ts";
+import { SpanLog } from "../../algorithms/sliding-window/span-log.ts";
+import { fromCounters, toCounters } from "../../algorithms/sliding-window/stored-counters.ts";
+import type { WindowSpan } from "../../algorithms/sliding-window/window-span.ts";
+import { clockShiftOf } from "../../algorithms/state/receipts.ts";
+import type { State } from "../../algorithms/state/state.ts";
+import type { EntryList } from "./saved-row.ts";
+
+/** Appends the counters to `numbers`, and returns the list of spans, if there are any. */
+export function saveSpans(
+  limit: SlidingWindowLimit,
+  state: State,
+  numbers: number[],
+): EntryList | undefined {
+  const spans = listSpans(state);
+  numbers.push(...toCounters(limit, spans));
+  if (spans.length === 0) return undefined;
+
+  const list = [clockShiftOf(state)];
+  for (const { first, last, units, steps } of spans) list.push(first, last, units, steps);
+  return { kind: "log", numbers: list };
+}
+
+/** @param state has the saved counters as its numbers. */
+export function restoreSpans(
+  limit: SlidingWindowLimit,
+  state: State,
+  list: readonly number[] | undefined,
+): void {
+  const { numbers, at, now } = state;
+  const spans = list
+    ? readSpans(list)
+    : fromCounters(limit, [numbers[at]!, numbers[at + 1]!, numbers[at + 2]!], now);
+
+  setSummary(state, 0, 0, 0);
+  for (const [index, span] of spans.entries()) insertSpan(state, index, span);
+
+  const movedUs = list?.[0] ?? 0;
+  if (movedUs !== 0) openLog(state).movedUs = movedUs;
+  summarize(limit, state);
+}
+
+function readSpans(list: readonly number[]): WindowSpan[] {
+  const log = Object.assign(new SpanLog(), { numbers: list.slice(1) });
+  return Array.from({ length: log.size }, (_, index) => log.at(index));
+}
