@@ -78,8 +78,8 @@ for position = 1, #values do
                 end
                 repeat
                   local untilFullUs = state_1 - now
-                  if untilFullUs < (state_2 / rate - 2) * unitUs or untilFullUs < 0 then break end
-                  local ceiling = (state_2 - state_2 % rate) / rate
+                  if untilFullUs < capacity * unitUs then break end
+                  local ceiling = math.max((state_2 - state_2 % rate) / rate, capacity)
                   local allTicks = ceiling * unitTicks
                   local ticks = allTicks % rate
                   local maxUs = ceiling * unitUs + (allTicks - ticks) / rate
@@ -109,8 +109,13 @@ for position = 1, #values do
                     if state_1 < now then state_1, state_2 = now, 0 end
                     local allTicks = cost * unitTicks + state_2 % rate
                     local ticks = allTicks % rate
-                    state_1 = state_1 + cost * unitUs + (allTicks - ticks) / rate
-                    state_2 = capacity * rate + ticks
+                    local fullAt = state_1 + cost * unitUs + (allTicks - ticks) / rate
+                    do
+                      local level = ((fullAt - now) * rate + ticks) / periodUs
+                      local peak = math.ceil(level)
+                      state_1 = fullAt
+                      state_2 = (peak < capacity and peak or capacity) * rate + ticks
+                    end
                   end
                 end
                 local newEnd = state_2 % rate > 0 and state_1 + 1 or state_1
@@ -517,8 +522,8 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           end
           repeat
             local untilFullUs = state_1 - now
-            if untilFullUs < (state_2 / rate - 2) * unitUs or untilFullUs < 0 then break end
-            local ceiling = (state_2 - state_2 % rate) / rate
+            if untilFullUs < capacity * unitUs then break end
+            local ceiling = math.max((state_2 - state_2 % rate) / rate, capacity)
             local allTicks = ceiling * unitTicks
             local ticks = allTicks % rate
             local maxUs = ceiling * unitUs + (allTicks - ticks) / rate
@@ -548,8 +553,13 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               if state_1 < now then state_1, state_2 = now, 0 end
               local allTicks = part_cost * unitTicks + state_2 % rate
               local ticks = allTicks % rate
-              state_1 = state_1 + part_cost * unitUs + (allTicks - ticks) / rate
-              state_2 = capacity * rate + ticks
+              local fullAt = state_1 + part_cost * unitUs + (allTicks - ticks) / rate
+              do
+                local level = ((fullAt - now) * rate + ticks) / periodUs
+                local peak = math.ceil(level)
+                state_1 = fullAt
+                state_2 = (peak < capacity and peak or capacity) * rate + ticks
+              end
             end
           end
           local newEnd = state_2 % rate > 0 and state_1 + 1 or state_1
@@ -984,12 +994,12 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 85 then
-      if n <= 50 then
-        if n <= 32 then
-          if n <= 23 then
+    if n <= 91 then
+      if n <= 53 then
+        if n <= 34 then
+          if n <= 24 then
             if n <= 16 then
               if n <= 10 then
                 if n <= 8 then
@@ -1000,7 +1010,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[118](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[128](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1051,9 +1061,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[103](position, cost) -- checkOnce
+                              F[112](position, cost) -- checkOnce
                             end
-                          elseif costs then F[103](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[112](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1066,28 +1076,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[84] -- Settle.run
+                          run = F[90] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[154] -- TakeOrCharge.run
+                          run = F[166] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
-                          run = F[61] -- Extend.run
+                          run = F[66] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[114] -- Give.run
+                          run = F[124] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[138] -- ResetKey.run
+                          run = F[148] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[104] -- blockKey
+                          run = F[113] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[156] -- Usage.run
+                          run = F[168] -- Usage.run
                           break
                         end
-                        run = F[105] -- peekKeys
+                        run = F[114] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1104,9 +1114,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[116](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[126](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[117](levelsBefore, F[116](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[127](levelsBefore, F[126](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1116,7 +1126,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[122](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[132](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1125,7 +1135,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[136](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[146](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1224,20 +1234,20 @@ if nextKey or list and list[commandAt] then
                         key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                         isRead = true
                       until true
-                      if isRead or F[65](key) then return key end -- readUnusualValue
+                      if isRead or F[70](key) then return key end -- readUnusualValue
                       hasSkippedCount = true
                     end
                     key.states, key.metadata = { nil }, NONE
                     for index = 1, #key.limits do
                       local limit = key.limits[index]
-                      key.states[index] = F[69](limit.algorithm.width) -- Numbers.zeros
-                      if limit.entries and not isPeek then F[60](limit.entries) end -- Entries.delete
+                      key.states[index] = F[75](limit.algorithm.width) -- Numbers.zeros
+                      if limit.entries and not isPeek then F[65](limit.entries) end -- Entries.delete
                     end
                     return key
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[68](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[74](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1253,7 +1263,7 @@ if nextKey or list and list[commandAt] then
                       local algorithm = limit.algorithm
                       algorithm.advance(limit, state)
                       local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[53](limit, state, cost)) end -- TokenBucket.waitForSlot
+                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[55](limit, state, cost)) end -- TokenBucket.waitForSlot
                       if waitUs > 0 then
                         waits = waits or {}
                         waits[index] = waitUs
@@ -1265,7 +1275,7 @@ if nextKey or list and list[commandAt] then
                   end
                   F[6] = function(key, flags, details) -- PartAnswer.push
                     local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[63](key) or 0 -- Holds.heldUnits
+                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[68](key) or 0 -- Holds.heldUnits
                     if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                     length = length + 1
                     items[length] = flags
@@ -1297,7 +1307,7 @@ if nextKey or list and list[commandAt] then
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
                         local mark = units and key.states[index][limit.algorithm.mark] or 0
-                        if details.refunds and limit.isTokenBucket then mark = F[132](details.refunds[index], mark) end -- Refunds.issueMark
+                        if details.refunds and limit.isTokenBucket then mark = F[142](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1367,28 +1377,28 @@ if nextKey or list and list[commandAt] then
                         options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[78](position, ttlUs, request, hash), isReservation, waiter and F[125](waiter), served, tombstoneAt and values[tombstoneAt] and F[86](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[84](position, ttlUs, request, hash), isReservation, waiter and F[135](waiter), served, tombstoneAt and values[tombstoneAt] and F[92](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
                     if options_tombstone == 'cancelled' then
-                      F[92](3, now + 1000) -- pushRetryStatus
-                      F[90](parts) -- Answers.pushPeeks
+                      F[98](3, now + 1000) -- pushRetryStatus
+                      F[96](parts) -- Answers.pushPeeks
                       return
                     elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[94](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[100](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[95](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[101](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[89](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[95](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[126](queue) -- readOldest
+                        local oldest = F[136](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1431,12 +1441,13 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[85](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[91](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
-                              if key.policy.hasCounts then F[124](key) end -- Metadata.storeChoice
+                              if key.policy.hasCounts then F[134](key) end -- Metadata.storeChoice
                             end
+                            F[72](key, cost) -- KeyState.chargeInactive
                           else
                             F[10](key, cost, permit, details and details.units) -- KeyState.take
                           end
@@ -1477,7 +1488,7 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[127](options_waiter, index) -- OldestWaiters.isBehind
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[137](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1490,7 +1501,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[78](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[84](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1501,12 +1512,13 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #limits do
                       local limit, state = limits[index], states[index]
                       local units, take = cost, limit.algorithm.take
-                      if limit.isSoft then units, take = F[66](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                      if limit.isSoft then units, take = F[71](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                       if units > 0 then take(limit, state, units, permit) end
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
+                    F[72](key, cost) -- KeyState.chargeInactive
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[124](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[134](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1518,7 +1530,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[81](reference.position, head .. encodedParts, ttlUs) -- Records.store
+                  F[87](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1562,7 +1574,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[135](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[145](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1583,8 +1595,8 @@ if nextKey or list and list[commandAt] then
                     return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
                   end, advance = function(limit, state)
                     local untilFullUs = state[1] - now
-                    if untilFullUs < (state[2] / limit.rate - 2) * limit.unitUs or untilFullUs < 0 then return end
-                    local ceiling = (state[2] - state[2] % limit.rate) / limit.rate
+                    if untilFullUs < limit.capacity * limit.unitUs then return end
+                    local ceiling = F[51](limit, state) -- ceilingOf
                     local allTicks = ceiling * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local maxUs = ceiling * limit.unitUs + (allTicks - ticks) / limit.rate
@@ -1598,9 +1610,9 @@ if nextKey or list and list[commandAt] then
                     local spareUs = spare * limit.unitUs + (allTicks - ticks) / limit.rate
                     local waitUs = state[2] % limit.rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                     return waitUs > 0 and waitUs or 0
-                  end, take = F[18], charge = F[52], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
+                  end, take = F[18], charge = F[54], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
                     if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.unitUs > 0) then return 0 end
-                    local given = units <= limit.capacity and units or math.min(units, F[51](limit)) -- maxUnits
+                    local given = units <= limit.capacity and units or math.min(units, F[52](limit)) -- maxUnits
                     local allTicks = given * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local givenUs, givenTicks = given * limit.unitUs + (allTicks - ticks) / limit.rate, ticks
@@ -1615,7 +1627,7 @@ if nextKey or list and list[commandAt] then
                         gainedUs = oldFullAt > now and oldFullAt - now + 1 or 0
                         break
                       end
-                      state[1], state[2] = fullAt, (state[2] - state[2] % limit.rate) / limit.rate * limit.rate + ticks2
+                      F[53](limit, state, fullAt, ticks2, F[51](limit, state)) -- writeFullAt, ceilingOf
                       gainedUs = givenTicks > 0 and oldFullAt - fullAt + 1 or oldFullAt - fullAt
                     until true
                     return gainedUs
@@ -1627,8 +1639,8 @@ if nextKey or list and list[commandAt] then
                   if state[1] < now then state[1], state[2] = now, 0 end
                   local allTicks = units * limit.unitTicks + state[2] % limit.rate
                   local ticks = allTicks % limit.rate
-                  state[1] = state[1] + units * limit.unitUs + (allTicks - ticks) / limit.rate
-                  state[2] = limit.capacity * limit.rate + ticks
+                  local fullAt = state[1] + units * limit.unitUs + (allTicks - ticks) / limit.rate
+                  F[53](limit, state, fullAt, ticks, limit.capacity) -- writeFullAt
                 end
                 F[19] = function(limit, state) -- consumedOfBucket
                   local untilFullUs, ticks = state[1] - now, state[2] % limit.rate
@@ -1663,7 +1675,7 @@ if nextKey or list and list[commandAt] then
                 state[2] = state[2] - state[5]
                 state[5], state[6] = 0, 0
               end
-            else
+            elseif n <= 23 then
               F[23] = function() -- CalendarWindow.define
                 return { width = 6, mark = 1, hasPeriods = true, arity = 5, create = function(capacity, start, ends, nextEnd, keepsPrevious)
                   if nextEnd and now >= ends then start, ends = ends, nextEnd end
@@ -1692,36 +1704,36 @@ if nextKey or list and list[commandAt] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
                   return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                end, take = F[56], charge = F[57], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                end, take = F[61], charge = F[62], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
                   local start = math.abs(mark)
                   if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
                     local given = math.min(units, state[5])
                     state[2] = state[2] - given
                     state[5] = state[5] - given
                   else
-                    F[59](limit, state, units, start) -- WindowCount.give
+                    F[64](limit, state, units, start) -- WindowCount.give
                     state[5] = math.min(state[5], state[2])
                     if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
                   end
                   if state[5] == 0 then state[6] = 0 end
-                end, consumed = F[55], unusedFrom = function(limit, state) -- WindowCount.consumed
+                end, consumed = F[60], unusedFrom = function(limit, state) -- WindowCount.consumed
                   local allReturnAt = state[6]
                   if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
                   if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
                   return state[4] > 0 and (state[3] > allReturnAt and state[3] or allReturnAt) or allReturnAt
                 end }
               end
+            else
+              F[24] = function(limit, state, span) -- CalendarWindow.chargeSpan
+                local start, ends = state[1], state[3]
+                if span.ends - start > ends - span.ends then return F[63](state, span.units, 4000000000000000) end -- WindowCount.takeUpTo
+                if limit.keepsPrevious and span.ends - (start - (ends - start)) > start - span.ends then state[4] = math.min(state[4] + span.units, 4000000000000000) end
+                return 0
+              end
             end
-          elseif n <= 27 then
-            if n <= 25 then
-              if n <= 24 then
-                F[24] = function(limit, state, span) -- CalendarWindow.chargeSpan
-                  local start, ends = state[1], state[3]
-                  if span.ends - start > ends - span.ends then return F[58](state, span.units, 4000000000000000) end -- WindowCount.takeUpTo
-                  if limit.keepsPrevious and span.ends - (start - (ends - start)) > start - span.ends then state[4] = math.min(state[4] + span.units, 4000000000000000) end
-                  return 0
-                end
-              else
+          elseif n <= 29 then
+            if n <= 26 then
+              if n <= 25 then
                 F[25] = function(rule) -- CalendarWindow.impliedId
                   local period = string.match(rule, ',(%l+)')
                   if period == 'day' then
@@ -1729,26 +1741,24 @@ if nextKey or list and list[commandAt] then
                   elseif period == 'week' then return '/7d' end
                   return '/' .. period
                 end
+              else
+                F[26] = function(limit, oldState) -- CalendarWindow.move
+                  local state = { unpack(oldState) }
+                  limit.algorithm.advance(limit, state)
+                  local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
+                  local stillEarlier = state[6] ~= limit.ends and state[5] or 0
+                  state[5] = movedOwn + stillEarlier
+                  state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
+                  state[1], state[3] = limit.start, limit.ends
+                  return state
+                end
               end
-            elseif n <= 26 then
-              F[26] = function(limit, oldState) -- CalendarWindow.move
-                local state = { unpack(oldState) }
-                limit.algorithm.advance(limit, state)
-                local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
-                local stillEarlier = state[6] ~= limit.ends and state[5] or 0
-                state[5] = movedOwn + stillEarlier
-                state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
-                state[1], state[3] = limit.start, limit.ends
-                return state
-              end
-            else
+            elseif n <= 27 then
               F[27] = function(instant) -- scoreOf
                 if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
                 return cachedScore
               end
-            end
-          elseif n <= 29 then
-            if n <= 28 then
+            elseif n <= 28 then
               F[28] = function(units, id) -- memberOf
                 return string.format('%d:', units) .. id
               end
@@ -1757,28 +1767,30 @@ if nextKey or list and list[commandAt] then
                 return tonumber(string.match(member, '^(%d+):'))
               end
             end
-          elseif n <= 30 then
-            F[30] = function(limit, id, score) -- unitsBesideLocator
-              for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
-                local units, memberId = string.match(member, '^(%d+):(.*)$')
-                if memberId == id and member ~= '0:' .. id then return tonumber(units) end
-              end
-              return nil
-            end
           elseif n <= 31 then
-            F[31] = function(limit, state) -- refreshEnds
-              local skip = limit.skip
-              local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
-              if not firstScore then
-                state[1], state[2], state[3], state[4] = 0, 0, 0, 0
-                return
+            if n <= 30 then
+              F[30] = function(limit, id, score) -- unitsBesideLocator
+                for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
+                  local units, memberId = string.match(member, '^(%d+):(.*)$')
+                  if memberId == id and member ~= '0:' .. id then return tonumber(units) end
+                end
+                return nil
               end
-              local lastScore = call('ZREVRANGE', limit.entries, 0, 0, 'WITHSCORES')[2]
-              local latest = limit.isReadOnly and now + state[4] or 2 ^ 1024
-              state[2] = math.min(tonumber(firstScore), latest)
-              state[3] = math.min(tonumber(lastScore), latest)
+            else
+              F[31] = function(limit, state) -- refreshEnds
+                local skip = limit.skip
+                local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
+                if not firstScore then
+                  state[1], state[2], state[3], state[4] = 0, 0, 0, 0
+                  return
+                end
+                local lastScore = call('ZREVRANGE', limit.entries, 0, 0, 'WITHSCORES')[2]
+                local latest = limit.isReadOnly and now + state[4] or 2 ^ 1024
+                state[2] = math.min(tonumber(firstScore), latest)
+                state[3] = math.min(tonumber(lastScore), latest)
+              end
             end
-          else
+          elseif n <= 32 then
             F[32] = function(limit, state, units, id) -- putPermit
               local ends = now + limit.ttlUs
               local score = F[27](ends) -- scoreOf
@@ -1790,104 +1802,102 @@ if nextKey or list and list[commandAt] then
               if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
               return ends
             end
+          elseif n <= 33 then
+            F[33] = function() -- Concurrency.define
+              return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
+                return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
+              end, parseRule = function(rule)
+                return rule == 'cc' and {}
+              end, advance = function(limit, state)
+                if state[1] == 0 then return end
+                if state[3] > now + state[4] then
+                  if not limit.isReadOnly then
+                    local latest = F[27](now + state[4]) -- scoreOf
+                    for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
+                      call('ZADD', limit.entries, latest, member)
+                    end
+                  end
+                  F[31](limit, state) -- refreshEnds
+                end
+                if now >= state[2] then
+                  do
+                    local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
+                    for _2, member in ipairs(ended) do
+                      state[1] = state[1] - F[29](member) -- unitsOf
+                    end
+                    if limit.isReadOnly then
+                      limit.skip = #ended
+                    else
+                      call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
+                    end
+                    F[31](limit, state) -- refreshEnds
+                  end
+                end
+              end, wait = function(limit, state, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                local missing = state[1] + cost - limit.capacity
+                if cost == 0 or missing <= 0 then return 0 end
+                if missing == 1 then return state[2] - now end
+                local from = limit.skip
+                repeat
+                  local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
+                  for index = 1, #chunk, 2 do
+                    local member, score = chunk[index], chunk[index + 1]
+                    missing = missing - F[29](member) -- unitsOf
+                    if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
+                  end
+                  from = from + 32
+                until #chunk < 64
+                return 2 ^ 1024
+              end, take = function(limit, state, units, id)
+                if not id then return end
+                local ends = F[32](limit, state, units, id) -- putPermit
+                limit.mayLackExpiry = true
+                if state[1] == 0 or ends < state[2] then state[2] = ends end
+                if ends > state[3] then state[3] = ends end
+                state[1] = state[1] + units
+              end, charge = function()
+              end, give = function()
+              end, consumed = function(_limit, state)
+                return state[1]
+              end, unusedFrom = function(_limit, state)
+                return state[1] > 0 and state[3] or 0
+              end }
+            end
+          else
+            F[34] = function(limit, state, id) -- Concurrency.find
+              if state[1] == 0 then return nil end
+              local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
+              local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
+              if ends <= now then return nil end
+              if singleScore then return 1, ends end
+              local units = F[30](limit, id, F[27](ends)) -- unitsBesideLocator, scoreOf
+              return units, units and ends
+            end
           end
-        elseif n <= 41 then
-          if n <= 36 then
-            if n <= 34 then
-              if n <= 33 then
-                F[33] = function() -- Concurrency.define
-                  return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
-                    return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
-                  end, parseRule = function(rule)
-                    return rule == 'cc' and {}
-                  end, advance = function(limit, state)
-                    if state[1] == 0 then return end
-                    if state[3] > now + state[4] then
-                      if not limit.isReadOnly then
-                        local latest = F[27](now + state[4]) -- scoreOf
-                        for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
-                          call('ZADD', limit.entries, latest, member)
-                        end
-                      end
-                      F[31](limit, state) -- refreshEnds
-                    end
-                    if now >= state[2] then
-                      do
-                        local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
-                        for _2, member in ipairs(ended) do
-                          state[1] = state[1] - F[29](member) -- unitsOf
-                        end
-                        if limit.isReadOnly then
-                          limit.skip = #ended
-                        else
-                          call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[27](now)) -- scoreOf
-                        end
-                        F[31](limit, state) -- refreshEnds
-                      end
-                    end
-                  end, wait = function(limit, state, cost)
-                    if cost > limit.capacity then return 2 ^ 1024 end
-                    local missing = state[1] + cost - limit.capacity
-                    if cost == 0 or missing <= 0 then return 0 end
-                    if missing == 1 then return state[2] - now end
-                    local from = limit.skip
-                    repeat
-                      local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
-                      for index = 1, #chunk, 2 do
-                        local member, score = chunk[index], chunk[index + 1]
-                        missing = missing - F[29](member) -- unitsOf
-                        if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
-                      end
-                      from = from + 32
-                    until #chunk < 64
-                    return 2 ^ 1024
-                  end, take = function(limit, state, units, id)
-                    if not id then return end
-                    local ends = F[32](limit, state, units, id) -- putPermit
-                    limit.mayLackExpiry = true
-                    if state[1] == 0 or ends < state[2] then state[2] = ends end
-                    if ends > state[3] then state[3] = ends end
-                    state[1] = state[1] + units
-                  end, charge = function()
-                  end, give = function()
-                  end, consumed = function(_limit, state)
-                    return state[1]
-                  end, unusedFrom = function(_limit, state)
-                    return state[1] > 0 and state[3] or 0
-                  end }
+        elseif n <= 43 then
+          if n <= 38 then
+            if n <= 36 then
+              if n <= 35 then
+                F[35] = function(limit, state, id) -- Concurrency.release
+                  local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
+                  local units = wasSingle and 1 or F[34](limit, state, id) -- Concurrency.find
+                  if not units then return nil end
+                  if units > 1 then call('ZREM', limit.entries, F[28](units, id), '0:' .. id) end -- memberOf
+                  state[1] = state[1] - units
+                  F[31](limit, state) -- refreshEnds
+                  return units, now
                 end
               else
-                F[34] = function(limit, state, id) -- Concurrency.find
-                  if state[1] == 0 then return nil end
-                  local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
-                  local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
-                  if ends <= now then return nil end
-                  if singleScore then return 1, ends end
-                  local units = F[30](limit, id, F[27](ends)) -- unitsBesideLocator, scoreOf
-                  return units, units and ends
+                F[36] = function(limit, state, id) -- Concurrency.extend
+                  local units = F[34](limit, state, id) -- Concurrency.find
+                  if not units then return nil end
+                  local ends = F[32](limit, state, units, id) -- putPermit
+                  F[31](limit, state) -- refreshEnds
+                  return units, ends
                 end
               end
-            elseif n <= 35 then
-              F[35] = function(limit, state, id) -- Concurrency.release
-                local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
-                local units = wasSingle and 1 or F[34](limit, state, id) -- Concurrency.find
-                if not units then return nil end
-                if units > 1 then call('ZREM', limit.entries, F[28](units, id), '0:' .. id) end -- memberOf
-                state[1] = state[1] - units
-                F[31](limit, state) -- refreshEnds
-                return units, now
-              end
-            else
-              F[36] = function(limit, state, id) -- Concurrency.extend
-                local units = F[34](limit, state, id) -- Concurrency.find
-                if not units then return nil end
-                local ends = F[32](limit, state, units, id) -- putPermit
-                F[31](limit, state) -- refreshEnds
-                return units, ends
-              end
-            end
-          elseif n <= 38 then
-            if n <= 37 then
+            elseif n <= 37 then
               F[37] = function() -- FixedWindow.define
                 return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
                   return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
@@ -1900,7 +1910,7 @@ if nextKey or list and list[commandAt] then
                   if cost > limit.capacity then return 2 ^ 1024 end
                   if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
                   return state[1] + limit.windowUs - now
-                end, take = F[56], charge = F[57], give = F[59], consumed = F[55], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                end, take = F[61], charge = F[62], give = F[64], consumed = F[60], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
                   return state[2] > 0 and state[1] + limit.windowUs or 0
                 end }
               end
@@ -1909,27 +1919,29 @@ if nextKey or list and list[commandAt] then
                 local opensWindow = limit.gridUs == 1 and state[2] == 0 and span.ends > now
                 if opensWindow then state[1] = math.min(span.ends - limit.windowUs, now) end
                 if not (span.ends - state[1] > state[1] + limit.windowUs - span.ends) then return 0 end
-                return F[58](state, span.units, 4000000000000000) -- WindowCount.takeUpTo
+                return F[63](state, span.units, 4000000000000000) -- WindowCount.takeUpTo
               end
             end
-          elseif n <= 39 then
-            F[39] = function(limit, visit) -- visitOldest
-              local from = limit.skip
-              repeat
-                local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
-                for index = 1, #chunk do
-                  local instant, units = unpackNumbers('<dd', chunk[index])
-                  if visit(instant, units) then return end
-                end
-                from = from + 32
-              until #chunk < 32
-            end
           elseif n <= 40 then
-            F[40] = function(limit, index) -- instantAt
-              local entry = call('LINDEX', limit.entries, index)
-              return entry and unpackNumbers('<dd', entry) or 0
+            if n <= 39 then
+              F[39] = function(limit, visit) -- visitOldest
+                local from = limit.skip
+                repeat
+                  local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
+                  for index = 1, #chunk do
+                    local instant, units = unpackNumbers('<dd', chunk[index])
+                    if visit(instant, units) then return end
+                  end
+                  from = from + 32
+                until #chunk < 32
+              end
+            else
+              F[40] = function(limit, index) -- instantAt
+                local entry = call('LINDEX', limit.entries, index)
+                return entry and unpackNumbers('<dd', entry) or 0
+              end
             end
-          else
+          elseif n <= 41 then
             F[41] = function(limit, instant) -- searchEntry
               local low, high = -call('LLEN', limit.entries), -1
               while low < high do
@@ -1942,71 +1954,69 @@ if nextKey or list and list[commandAt] then
               end
               return high
             end
-          end
-        elseif n <= 45 then
-          if n <= 43 then
-            if n <= 42 then
-              F[42] = function(limit, state) -- clearLog
-                state[1], state[2], state[3] = 0, 0, 0
-                if limit.isReadOnly then
-                  limit.skip = 2 ^ 31
-                else
-                  F[60](limit.entries) -- Entries.delete
-                end
-              end
-            else
-              F[43] = function(limit, state, units, earliest, movesNewest) -- addEntry
-                local instant = math.max(earliest, state[2])
-                local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
-                local newest = isShared and call('LINDEX', limit.entries, -1)
-                if state[1] == 0 then state[3] = instant end
-                state[1], state[2] = state[1] + units, instant
-                if limit.isReadOnly then return end
-                if newest then
-                  local _2, newestUnits = unpackNumbers('<dd', newest)
-                  call('LSET', limit.entries, -1, pack('<dd', instant, newestUnits + units))
-                else
-                  call('RPUSH', limit.entries, pack('<dd', instant, units))
-                  limit.mayLackExpiry = true
-                end
-              end
-            end
-          elseif n <= 44 then
-            F[44] = function(limit, state) -- dropExpired
-              local dropped, unitsLeft, oldestAt = 0, state[1], nil
-              F[39](limit, function(instant, units) -- visitOldest
-                if not (now - instant >= limit.windowUs) then
-                  oldestAt = instant
-                  return true
-                end
-                dropped, unitsLeft = dropped + 1, unitsLeft - units
-              end)
-              if not oldestAt then
-                F[42](limit, state) -- clearLog
-                return
-              end
+          elseif n <= 42 then
+            F[42] = function(limit, state) -- clearLog
+              state[1], state[2], state[3] = 0, 0, 0
               if limit.isReadOnly then
-                limit.skip = limit.skip + dropped
+                limit.skip = 2 ^ 31
               else
-                call('LTRIM', limit.entries, dropped, -1)
+                F[65](limit.entries) -- Entries.delete
               end
-              state[1], state[3] = unitsLeft, oldestAt
             end
           else
-            F[45] = function(limit, state, units) -- charge
-              local charged = math.min(units, 4000000000000000 - state[1])
-              if charged <= 0 then return end
-              local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
-              if isFull and limit.isSoft then
-                local stepUs = limit.windowUs / 100
-                F[43](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
+            F[43] = function(limit, state, units, earliest, movesNewest) -- addEntry
+              local instant = math.max(earliest, state[2])
+              local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
+              local newest = isShared and call('LINDEX', limit.entries, -1)
+              if state[1] == 0 then state[3] = instant end
+              state[1], state[2] = state[1] + units, instant
+              if limit.isReadOnly then return end
+              if newest then
+                local _2, newestUnits = unpackNumbers('<dd', newest)
+                call('LSET', limit.entries, -1, pack('<dd', instant, newestUnits + units))
               else
-                F[43](limit, state, charged, now, isFull) -- addEntry
+                call('RPUSH', limit.entries, pack('<dd', instant, units))
+                limit.mayLackExpiry = true
               end
             end
           end
-        elseif n <= 47 then
-          if n <= 46 then
+        elseif n <= 48 then
+          if n <= 45 then
+            if n <= 44 then
+              F[44] = function(limit, state) -- dropExpired
+                local dropped, unitsLeft, oldestAt = 0, state[1], nil
+                F[39](limit, function(instant, units) -- visitOldest
+                  if not (now - instant >= limit.windowUs) then
+                    oldestAt = instant
+                    return true
+                  end
+                  dropped, unitsLeft = dropped + 1, unitsLeft - units
+                end)
+                if not oldestAt then
+                  F[42](limit, state) -- clearLog
+                  return
+                end
+                if limit.isReadOnly then
+                  limit.skip = limit.skip + dropped
+                else
+                  call('LTRIM', limit.entries, dropped, -1)
+                end
+                state[1], state[3] = unitsLeft, oldestAt
+              end
+            else
+              F[45] = function(limit, state, units) -- charge
+                local charged = math.min(units, 4000000000000000 - state[1])
+                if charged <= 0 then return end
+                local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
+                if isFull and limit.isSoft then
+                  local stepUs = limit.windowUs / 100
+                  F[43](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
+                else
+                  F[43](limit, state, charged, now, isFull) -- addEntry
+                end
+              end
+            end
+          elseif n <= 46 then
             F[46] = function() -- SlidingLog.define
               return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
                 return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
@@ -2098,7 +2108,7 @@ if nextKey or list and list[commandAt] then
                 return state[1] > 0 and state[2] + limit.windowUs or 0
               end }
             end
-          else
+          elseif n <= 47 then
             F[47] = function(limit, state, span) -- SlidingLog.chargeSpan
               if span.ends <= now then return 0 end
               local before = state[1]
@@ -2109,151 +2119,179 @@ if nextKey or list and list[commandAt] then
               end
               return state[1] - before
             end
+          else
+            F[48] = function(limit, state) -- consumed
+              local leftUs = state[1] + limit.windowUs - now
+              return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
+            end
           end
-        elseif n <= 48 then
-          F[48] = function(limit, state) -- consumed
-            local leftUs = state[1] + limit.windowUs - now
-            return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
+        elseif n <= 50 then
+          if n <= 49 then
+            F[49] = function() -- SlidingWindow.define
+              return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
+                return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
+              end, parseRule = function(rule, numbersIn)
+                return numbersIn(rule, '^sw,(%d+)$')
+              end, advance = function(limit, state)
+                local passedUs = now - state[1]
+                if passedUs >= limit.windowUs then
+                  state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
+                  state[2] = 0
+                  state[1] = now - now % limit.windowUs
+                elseif passedUs < 0 then
+                  local isEmpty = state[2] == 0 and state[3] == 0
+                  if isEmpty or -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
+                end
+              end, wait = function(limit, state, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                if cost == 0 then return 0 end
+                local windowEnd, previous = state[1] + limit.windowUs, state[3]
+                local spare = limit.capacity - cost - state[2]
+                if spare < 0 then
+                  windowEnd, previous, spare = windowEnd + limit.windowUs, state[2], limit.capacity - cost
+                elseif previous <= spare or previous * (windowEnd - now) / limit.windowUs <= spare then return 0 end
+                local leftUs = math.floor(spare / previous * limit.windowUs)
+                while previous * leftUs / limit.windowUs > spare do
+                  leftUs = leftUs - 1
+                end
+                while previous * (leftUs + 1) / limit.windowUs <= spare do
+                  leftUs = leftUs + 1
+                end
+                return windowEnd - leftUs - now
+              end, take = F[61], charge = function(limit, state, units) -- WindowCount.take
+                local room = 4000000000000000 - F[48](limit, state) -- consumed
+                state[2] = state[2] + math.max(math.min(units, room), 0)
+              end, give = function(limit, state, units, takenAt)
+                local toPrevious = 0
+                if takenAt >= state[1] then
+                  local toCurrent = math.min(units, state[2])
+                  state[2] = state[2] - toCurrent
+                  if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
+                elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
+                state[3] = math.max(state[3] - toPrevious, 0)
+              end, consumed = F[48], unusedFrom = function(limit, state) -- consumed
+                if state[2] > 0 then return state[1] + 2 * limit.windowUs end
+                return state[3] > 0 and state[1] + limit.windowUs or 0
+              end }
+            end
+          else
+            F[50] = function(limit, state, span, takesDebt) -- SlidingWindow.chargeSpan
+              local ends = state[1] + limit.windowUs
+              if not (span.ends - ends > ends + limit.windowUs - span.ends) then
+                if span.ends - state[1] > ends - span.ends then state[3] = math.min(state[3] + span.units, 4000000000000000) end
+                return 0
+              end
+              local maxCount = 4000000000000000
+              if not takesDebt then
+                local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
+                maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
+              end
+              return F[63](state, span.units, maxCount) -- WindowCount.takeUpTo
+            end
           end
-        elseif n <= 49 then
-          F[49] = function() -- SlidingWindow.define
-            return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
-              return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
-            end, parseRule = function(rule, numbersIn)
-              return numbersIn(rule, '^sw,(%d+)$')
-            end, advance = function(limit, state)
-              local passedUs = now - state[1]
-              if passedUs >= limit.windowUs then
-                state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
-                state[2] = 0
-                state[1] = now - now % limit.windowUs
-              elseif passedUs < 0 then
-                local isEmpty = state[2] == 0 and state[3] == 0
-                if isEmpty or -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
-              end
-            end, wait = function(limit, state, cost)
-              if cost > limit.capacity then return 2 ^ 1024 end
-              if cost == 0 then return 0 end
-              local windowEnd, previous = state[1] + limit.windowUs, state[3]
-              local spare = limit.capacity - cost - state[2]
-              if spare < 0 then
-                windowEnd, previous, spare = windowEnd + limit.windowUs, state[2], limit.capacity - cost
-              elseif previous <= spare or previous * (windowEnd - now) / limit.windowUs <= spare then return 0 end
-              local leftUs = math.floor(spare / previous * limit.windowUs)
-              while previous * leftUs / limit.windowUs > spare do
-                leftUs = leftUs - 1
-              end
-              while previous * (leftUs + 1) / limit.windowUs <= spare do
-                leftUs = leftUs + 1
-              end
-              return windowEnd - leftUs - now
-            end, take = F[56], charge = function(limit, state, units) -- WindowCount.take
-              local room = 4000000000000000 - F[48](limit, state) -- consumed
-              state[2] = state[2] + math.max(math.min(units, room), 0)
-            end, give = function(limit, state, units, takenAt)
-              local toPrevious = 0
-              if takenAt >= state[1] then
-                local toCurrent = math.min(units, state[2])
-                state[2] = state[2] - toCurrent
-                if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
-              elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
-              state[3] = math.max(state[3] - toPrevious, 0)
-            end, consumed = F[48], unusedFrom = function(limit, state) -- consumed
-              if state[2] > 0 then return state[1] + 2 * limit.windowUs end
-              return state[3] > 0 and state[1] + limit.windowUs or 0
-            end }
+        elseif n <= 51 then
+          F[51] = function(limit, state) -- ceilingOf
+            return math.max((state[2] - state[2] % limit.rate) / limit.rate, limit.capacity)
+          end
+        elseif n <= 52 then
+          F[52] = function(limit) -- maxUnits
+            local exact = math.floor(2 ^ 52 / limit.rate)
+            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
+            return math.max(limit.capacity, math.min(exact, inTime))
           end
         else
-          F[50] = function(limit, state, span, takesDebt) -- SlidingWindow.chargeSpan
-            local ends = state[1] + limit.windowUs
-            if not (span.ends - ends > ends + limit.windowUs - span.ends) then
-              if span.ends - state[1] > ends - span.ends then state[3] = math.min(state[3] + span.units, 4000000000000000) end
-              return 0
-            end
-            local maxCount = 4000000000000000
-            if not takesDebt then
-              local fadesInTime = math.floor((limit.capacity - 1) * limit.windowUs / (ends - now))
-              maxCount = math.min(math.max(fadesInTime, limit.capacity), maxCount)
-            end
-            return F[58](state, span.units, maxCount) -- WindowCount.takeUpTo
+          F[53] = function(limit, state, fullAt, ticks, maxUsed) -- writeFullAt
+            local level = ((fullAt - now) * limit.rate + ticks) / limit.periodUs
+            local peak = math.ceil(level)
+            state[1] = fullAt
+            state[2] = (peak < maxUsed and peak or maxUsed) * limit.rate + ticks
           end
         end
-      elseif n <= 67 then
-        if n <= 58 then
-          if n <= 54 then
-            if n <= 52 then
-              if n <= 51 then
-                F[51] = function(limit) -- maxUnits
-                  local exact = math.floor(2 ^ 52 / limit.rate)
-                  local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
-                  return math.max(limit.capacity, math.min(exact, inTime))
-                end
-              else
-                F[52] = function(limit, state, units) -- charge
+      elseif n <= 72 then
+        if n <= 62 then
+          if n <= 57 then
+            if n <= 55 then
+              if n <= 54 then
+                F[54] = function(limit, state, units) -- charge
                   local used = F[19](limit, state) -- consumedOfBucket
-                  local charged = math.min(units, math.min(2 * limit.capacity, F[51](limit)) - used) -- maxUnits
+                  local charged = math.min(units, math.min(2 * limit.capacity, F[52](limit)) - used) -- maxUnits
                   if charged > 0 then
                     F[18](limit, state, charged) -- takeFromBucket
-                    local ceiling = math.max(used + charged, limit.capacity)
-                    state[2] = ceiling * limit.rate + state[2] % limit.rate
+                    F[53](limit, state, state[1], state[2] % limit.rate, used + charged) -- writeFullAt
                   end
                 end
+              else
+                F[55] = function(limit, state, cost) -- TokenBucket.waitForSlot
+                  local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
+                  local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
+                  return math.max(delayUs - leadUs, 0)
+                end
               end
-            elseif n <= 53 then
-              F[53] = function(limit, state, cost) -- TokenBucket.waitForSlot
-                local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
-                local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
-                return math.max(delayUs - leadUs, 0)
-              end
-            else
-              F[54] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+            elseif n <= 56 then
+              F[56] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
                 local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
                 local before = F[19](limit, state) -- consumedOfBucket
                 local units = math.ceil(level)
-                F[52](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
+                F[54](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
                 local taken = F[19](limit, state) - before -- consumedOfBucket
                 state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
                 return taken
               end
+            else
+              F[57] = function(limit, state) -- TokenBucket.levelOf
+                local level = ((state[1] - now) * limit.rate + state[2] % limit.rate) / limit.periodUs
+                return math.min(level, F[51](limit, state)) -- ceilingOf
+              end
             end
-          elseif n <= 56 then
-            if n <= 55 then
-              F[55] = function(_limit, state) -- WindowCount.consumed
-                return state[2]
+          elseif n <= 59 then
+            if n <= 58 then
+              F[58] = function(limit, state, capacity) -- TokenBucket.excessOver
+                return math.max((state[2] - state[2] % limit.rate) / limit.rate - capacity, 0)
               end
             else
-              F[56] = function(_limit, state, units) -- WindowCount.take
-                state[2] = state[2] + units
+              F[59] = function(limit, state, level) -- TokenBucket.setLevel
+                local units = math.min(math.ceil(level), limit.capacity)
+                F[18](limit, state, units) -- takeFromBucket
+                local refilled = math.max(units - level, 0)
+                state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
               end
             end
-          elseif n <= 57 then
-            F[57] = function(_limit, state, units) -- WindowCount.charge
+          elseif n <= 60 then
+            F[60] = function(_limit, state) -- WindowCount.consumed
+              return state[2]
+            end
+          elseif n <= 61 then
+            F[61] = function(_limit, state, units) -- WindowCount.take
+              state[2] = state[2] + units
+            end
+          else
+            F[62] = function(_limit, state, units) -- WindowCount.charge
               local capped = math.min(state[2] + units, 4000000000000000)
               state[2] = math.max(state[2], capped)
             end
-          else
-            F[58] = function(state, units, maxCount) -- WindowCount.takeUpTo
-              local added = math.max(math.min(units, maxCount - state[2]), 0)
-              state[2] = state[2] + added
-              return added
-            end
           end
-        elseif n <= 62 then
-          if n <= 60 then
-            if n <= 59 then
-              F[59] = function(_limit, state, units, takenAt) -- WindowCount.give
-                if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
+        elseif n <= 67 then
+          if n <= 64 then
+            if n <= 63 then
+              F[63] = function(state, units, maxCount) -- WindowCount.takeUpTo
+                local added = math.max(math.min(units, maxCount - state[2]), 0)
+                state[2] = state[2] + added
+                return added
               end
             else
-              F[60] = function(name) -- Entries.delete
-                if call('EXISTS', name) == 1 then call('DEL', name) end
+              F[64] = function(_limit, state, units, takenAt) -- WindowCount.give
+                if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
               end
             end
-          elseif n <= 61 then
-            F[61] = function(parts, permitId, hasOnlyPermits) -- Extend.run
+          elseif n <= 65 then
+            F[65] = function(name) -- Entries.delete
+              if call('EXISTS', name) == 1 then call('DEL', name) end
+            end
+          elseif n <= 66 then
+            F[66] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[77](part.position, permitId) -- Permits.extend
+                holdsPermit[part] = F[83](part.position, permitId) -- Permits.extend
               end
               local outcome = 0
               for _2, part in ipairs(parts) do
@@ -2309,7 +2347,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[83](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[89](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -2403,7 +2441,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[82](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[88](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -2424,7 +2462,7 @@ if nextKey or list and list[commandAt] then
               F[20](parts) -- Answers.pushStates
             end
           else
-            F[62] = function(key) -- Holds.list
+            F[67] = function(key) -- Holds.list
               local entries, holds = key.ledger and key.ledger.entries or '', {}
               for offset = 1, #entries, 40 do
                 local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
@@ -2433,18 +2471,18 @@ if nextKey or list and list[commandAt] then
               return holds
             end
           end
-        elseif n <= 64 then
-          if n <= 63 then
-            F[63] = function(key, since) -- Holds.heldUnits
+        elseif n <= 69 then
+          if n <= 68 then
+            F[68] = function(key, since) -- Holds.heldUnits
               if not key.ledger then return 0 end
               local total = 0
-              for _2, hold in ipairs(F[62](key)) do -- Holds.list
+              for _2, hold in ipairs(F[67](key)) do -- Holds.list
                 if not since or hold.periodStart >= since then total = total + hold.units end
               end
               return total
             end
           else
-            F[64] = function(policy, value, offset) -- readStates
+            F[69] = function(policy, value, offset) -- readStates
               local limits = policy.limits
               local states = { nil }
               for index = 1, #limits do
@@ -2460,14 +2498,14 @@ if nextKey or list and list[commandAt] then
               return states, offset
             end
           end
-        elseif n <= 65 then
-          F[65] = function(key) -- readUnusualValue
+        elseif n <= 70 then
+          F[70] = function(key) -- readUnusualValue
             local policy, value = key.policy, key.value
             local rulesAt
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[120](key) -- readBlockAndInactive
+                offset = F[130](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -2478,7 +2516,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[119](key).choice = choice -- unshare
+              F[129](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -2486,48 +2524,74 @@ if nextKey or list and list[commandAt] then
             local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
             local states, ledgerAt
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-              states, ledgerAt = F[64](policy, value, statesAt) -- readStates
+              states, ledgerAt = F[69](policy, value, statesAt) -- readStates
             else
-              states, ledgerAt = F[102](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[110](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
             if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
             return true
           end
-        elseif n <= 66 then
-          F[66] = function(limit, state, units) -- unitsToTake
+        elseif n <= 71 then
+          F[71] = function(limit, state, units) -- unitsToTake
             if not (limit.isSoft and limit.isTokenBucket) then return units end
             local left = limit.capacity - limit.algorithm.consumed(limit, state)
             return math.min(units, math.max(left, 0))
           end
         else
-          F[67] = function(key, units) -- KeyState.charge
-            for index, limit in ipairs(key.limits) do
-              local state = key.states[index]
-              limit.algorithm.advance(limit, state)
-              limit.algorithm.charge(limit, state, F[66](limit, state, units)) -- unitsToTake
+          F[72] = function(key, units) -- KeyState.chargeInactive
+            if key.metadata.inactiveUntil > 0 then
+              repeat
+                local metadata = key.metadata
+                if units == 0 or not (metadata.inactive or find(metadata.inactiveText, '[tl]b,')) then break end
+                F[155](key.policy) -- Rules.nameLimits
+                local counts, isAnyCharged = F[131](key), false -- Metadata.loadInactive
+                for _2, count in ipairs(counts) do
+                  if F[111](count, key.limits) and F[102](count) then -- isLargerBucket, isInUse
+                    do
+                      local limit = count.limit
+                      if units > 0 or limit.isTokenBucket then
+                        local level = F[57](limit, count.state) + units -- TokenBucket.levelOf
+                        count.state = F[75](limit.algorithm.width) -- Numbers.zeros
+                        F[59](limit, count.state, math.max(level, 0)) -- TokenBucket.setLevel
+                      end
+                    end
+                    isAnyCharged = true
+                  end
+                end
+                if isAnyCharged then F[122](metadata, F[109](counts, {})) end -- Counts.setInactive, findInactive
+              until true
             end
           end
         end
-      elseif n <= 76 then
-        if n <= 71 then
-          if n <= 69 then
-            if n <= 68 then
-              F[68] = function(count) -- Numbers.formatOf
-                return '<' .. string.rep('d', count)
+      elseif n <= 81 then
+        if n <= 76 then
+          if n <= 74 then
+            if n <= 73 then
+              F[73] = function(key, units) -- KeyState.charge
+                for index, limit in ipairs(key.limits) do
+                  local state = key.states[index]
+                  limit.algorithm.advance(limit, state)
+                  limit.algorithm.charge(limit, state, F[71](limit, state, units)) -- unitsToTake
+                end
+                F[72](key, units) -- KeyState.chargeInactive
               end
             else
-              F[69] = function(count) -- Numbers.zeros
-                local numbers = { nil, nil, nil, nil }
-                for index = 1, count do
-                  numbers[index] = 0
-                end
-                return numbers
+              F[74] = function(count) -- Numbers.formatOf
+                return '<' .. string.rep('d', count)
               end
             end
-          elseif n <= 70 then
-            F[70] = function(key, action, id) -- advanceAndRun
+          elseif n <= 75 then
+            F[75] = function(count) -- Numbers.zeros
+              local numbers = { nil, nil, nil, nil }
+              for index = 1, count do
+                numbers[index] = 0
+              end
+              return numbers
+            end
+          else
+            F[76] = function(key, action, id) -- advanceAndRun
               local firstUnits, firstEnd = nil, 2 ^ 1024
               for index = 1, #key.limits do
                 local limit, state = key.limits[index], key.states[index]
@@ -2539,10 +2603,12 @@ if nextKey or list and list[commandAt] then
               end
               return firstUnits, firstEnd
             end
-          else
-            F[71] = function(key, action, id) -- runOnInactive
+          end
+        elseif n <= 78 then
+          if n <= 77 then
+            F[77] = function(key, action, id) -- runOnInactive
               local isHeld = false
-              local inactive = F[121](key) -- Metadata.loadInactive
+              local inactive = F[131](key) -- Metadata.loadInactive
               for _2, count in ipairs(inactive) do
                 if count.limit.kind == 'concurrency' then
                   local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -2551,28 +2617,26 @@ if nextKey or list and list[commandAt] then
               end
               return isHeld
             end
-          end
-        elseif n <= 73 then
-          if n <= 72 then
-            F[72] = function(key, id) -- isHeldAnywhere
-              local isHeld = key.policy.hasPermits and F[70](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
-              if key.metadata.inactiveUntil > now and F[71](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+          else
+            F[78] = function(key, id) -- isHeldAnywhere
+              local isHeld = key.policy.hasPermits and F[76](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+              if key.metadata.inactiveUntil > now and F[77](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
               return isHeld
             end
-          else
-            F[73] = function(limit, state, id) -- releaseFromInactive
-              limit.algorithm.advance(limit, state)
-              return F[35](limit, state, id) -- Concurrency.release
-            end
           end
-        elseif n <= 74 then
-          F[74] = function(key, id) -- releaseEverywhere
-            local wasHeld = key.policy.hasPermits and F[70](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
-            if key.metadata.inactiveUntil > now and F[71](key, F[73], id) then return true end -- runOnInactive, releaseFromInactive
+        elseif n <= 79 then
+          F[79] = function(limit, state, id) -- releaseFromInactive
+            limit.algorithm.advance(limit, state)
+            return F[35](limit, state, id) -- Concurrency.release
+          end
+        elseif n <= 80 then
+          F[80] = function(key, id) -- releaseEverywhere
+            local wasHeld = key.policy.hasPermits and F[76](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+            if key.metadata.inactiveUntil > now and F[77](key, F[79], id) then return true end -- runOnInactive, releaseFromInactive
             return wasHeld
           end
-        elseif n <= 75 then
-          F[75] = function(key) -- advancesWithoutWrites
+        else
+          F[81] = function(key) -- advancesWithoutWrites
             if not (key.metadata == key.policy.metadata) then return false end
             local limits = key.policy.limits
             for index = 1, #limits do
@@ -2581,27 +2645,27 @@ if nextKey or list and list[commandAt] then
             end
             return true
           end
-        else
-          F[76] = function(key, id) -- Permits.find
-            local units, ends = F[70](key, F[34], id) -- advanceAndRun, Concurrency.find
-            return units and { units = units, ends = ends }
-          end
         end
-      elseif n <= 80 then
-        if n <= 78 then
-          if n <= 77 then
-            F[77] = function(position, id) -- Permits.extend
-              if not F[72](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-              return F[70](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+      elseif n <= 86 then
+        if n <= 83 then
+          if n <= 82 then
+            F[82] = function(key, id) -- Permits.find
+              local units, ends = F[76](key, F[34], id) -- advanceAndRun, Concurrency.find
+              return units and { units = units, ends = ends }
             end
           else
-            F[78] = function(position, ttlUs, request, hash) -- Records.fromArguments
-              if not position then return nil end
-              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+            F[83] = function(position, id) -- Permits.extend
+              if not F[78](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+              return F[76](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
             end
           end
-        elseif n <= 79 then
-          F[79] = function(position) -- Records.read
+        elseif n <= 84 then
+          F[84] = function(position, ttlUs, request, hash) -- Records.fromArguments
+            if not position then return nil end
+            return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+          end
+        elseif n <= 85 then
+          F[85] = function(position) -- Records.read
             local value = values[position]
             if not value then return nil end
             local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
@@ -2613,32 +2677,32 @@ if nextKey or list and list[commandAt] then
             return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
           end
         else
-          F[80] = function(record) -- Records.isRefund
+          F[86] = function(record) -- Records.isRefund
             return string.sub(record.request, 1, 1) == '-'
           end
         end
-      elseif n <= 82 then
-        if n <= 81 then
-          F[81] = function(position, value, ttlUs) -- Records.store
+      elseif n <= 88 then
+        if n <= 87 then
+          F[87] = function(position, value, ttlUs) -- Records.store
             values[position] = value
             call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
           end
         else
-          F[82] = function(position, status, ends) -- Records.setStatusAndEnd
+          F[88] = function(position, status, ends) -- Records.setStatusAndEnd
             local rest = string.sub(values[position], 10)
-            F[81](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+            F[87](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
           end
         end
-      elseif n <= 83 then
-        F[83] = function(parts) -- indexByKeyName
+      elseif n <= 89 then
+        F[89] = function(parts) -- indexByKeyName
           local byName = {}
           for _2, part in ipairs(parts) do
             byName[KEYS[part.position]] = part
           end
           return byName
         end
-      elseif n <= 84 then
-        F[84] = function(parts, permitId, tombstone) -- Settle.run
+      elseif n <= 90 then
+        F[90] = function(parts, permitId, tombstone) -- Settle.run
           local isDone = false
           for index = 1, #parts do
             local position = parts[index].recordPosition
@@ -2688,7 +2752,7 @@ if nextKey or list and list[commandAt] then
                         part = likely
                         break
                       end
-                      parts.byKeyName = parts.byKeyName or F[83](parts) -- indexByKeyName
+                      parts.byKeyName = parts.byKeyName or F[89](parts) -- indexByKeyName
                       part = parts.byKeyName[keyName]
                     until true
                     if part and isOpen then
@@ -2734,7 +2798,7 @@ if nextKey or list and list[commandAt] then
                         local key = changed[position2] or F[3](position2, false) -- KeyReader.read
                         changed[position2] = key
                         if trueCost > cost then
-                          F[67](key, trueCost - cost) -- KeyState.charge
+                          F[73](key, trueCost - cost) -- KeyState.charge
                           break
                         end
                         local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -2746,7 +2810,7 @@ if nextKey or list and list[commandAt] then
                               local marks2, lacking2
                               repeat
                                 local zeros = string.rep('\000', 512)
-                                local oldCounts = F[106](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                local oldCounts = F[115](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                 if not oldCounts then
                                   marks2, lacking2 = nil
                                   break
@@ -2775,13 +2839,13 @@ if nextKey or list and list[commandAt] then
                                   end
                                   oldMarks, oldLacking = marks3, nil
                                 until true
-                                F[145](policy) -- Rules.nameLimits
-                                local kept = F[153](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                F[155](policy) -- Rules.nameLimits
+                                local kept = F[164](oldCounts, policy.limits) -- SameLimit.keptCounts
                                 local marks3, lacking3 = {}, {}
                                 for index3, limit in ipairs(policy.limits) do
                                   local count2 = kept[index3]
                                   if count2 then
-                                    marks3[index3] = F[128](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                    marks3[index3] = F[138](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                     lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                   else
                                     marks3[index3], lacking3[index3] = 0, cost
@@ -2837,7 +2901,7 @@ if nextKey or list and list[commandAt] then
                                   local limit2, state2 = key.limits[index3], key.states[index3]
                                   local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                   local fullAt = state2[1] > now and state2[1] or now
-                                  local newestMark = refunds and F[131](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                  local newestMark = refunds and F[141](refunds, fullAt) or fullAt -- Refunds.positionOf
                                   local returnsAt
                                   repeat
                                     if mark and refunds then
@@ -2854,7 +2918,7 @@ if nextKey or list and list[commandAt] then
                                   local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                   if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                                     local hasMark = mark and mark ~= 2 ^ 1024
-                                    key.ledger.refunds = key.ledger.refunds or F[135](key, '') -- Refunds.decode
+                                    key.ledger.refunds = key.ledger.refunds or F[145](key, '') -- Refunds.decode
                                     do
                                       local refunds2 = key.ledger.refunds[index3]
                                       local position3 = hasMark and mark or newestMark - givenUs
@@ -2886,6 +2950,7 @@ if nextKey or list and list[commandAt] then
                                 end
                               elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
                             end
+                            F[72](key, -units) -- KeyState.chargeInactive
                           until true
                         end
                       until true
@@ -2912,8 +2977,8 @@ if nextKey or list and list[commandAt] then
                 isReleased = false
                 break
               end
-              if key.policy.hasPermits and F[75](key) then -- advancesWithoutWrites
-                local isReleased2 = F[70](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+              if key.policy.hasPermits and F[81](key) then -- advancesWithoutWrites
+                local isReleased2 = F[76](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
                 if isReleased2 then
                   do
                     local limits = key.limits
@@ -2926,18 +2991,18 @@ if nextKey or list and list[commandAt] then
                 isReleased = isReleased2
                 break
               end
-              if not F[72](key, permitId) then -- isHeldAnywhere
+              if not F[78](key, permitId) then -- isHeldAnywhere
                 isReleased = false
                 break
               end
-              isReleased = F[74](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+              isReleased = F[80](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
             until true
             isDone = isDone or isReleased
           end
           if tombstone and not isDone then
             for _2, part in ipairs(parts) do
               local position = part.recordPosition
-              if position and not F[79](position) and not F[86](position) then F[81](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+              if position and not F[85](position) and not F[92](position) then F[87](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
             end
           end
           do
@@ -2948,9 +3013,9 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       else
-        F[85] = function(limit, state, span, takesDebt) -- chargeSpan
+        F[91] = function(limit, state, span, takesDebt) -- chargeSpan
           if limit.kind == 'bucket' then
-            return F[54](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+            return F[56](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
           elseif limit.kind == 'fixed-window' then
             return F[38](limit, state, span) -- FixedWindow.chargeSpan
           elseif limit.kind == 'sliding-window' then
@@ -2961,13 +3026,13 @@ if nextKey or list and list[commandAt] then
           return 0
         end
       end
-    elseif n <= 120 then
-      if n <= 102 then
-        if n <= 93 then
-          if n <= 89 then
-            if n <= 87 then
-              if n <= 86 then
-                F[86] = function(position) -- Tombstones.read
+    elseif n <= 129 then
+      if n <= 110 then
+        if n <= 100 then
+          if n <= 95 then
+            if n <= 93 then
+              if n <= 92 then
+                F[92] = function(position) -- Tombstones.read
                   local value = values[position]
                   local tombstone = value and string.sub(value, 9)
                   if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
@@ -2975,10 +3040,10 @@ if nextKey or list and list[commandAt] then
                   return ends > now and tombstone or nil
                 end
               else
-                F[87] = function(waiter, index, delay) -- yieldToOlder
+                F[93] = function(waiter, index, delay) -- yieldToOlder
                   local yieldUs
                   repeat
-                    local oldest = F[126](waiter.queues[index]) -- readOldest
+                    local oldest = F[136](waiter.queues[index]) -- readOldest
                     if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                       yieldUs = 0
                       break
@@ -2990,8 +3055,8 @@ if nextKey or list and list[commandAt] then
                   return { waitUs = yieldUs, waits = delay and delay.waits }
                 end
               end
-            elseif n <= 88 then
-              F[88] = function(parts, delays) -- longestWait
+            elseif n <= 94 then
+              F[94] = function(parts, delays) -- longestWait
                 local longestUs = 0
                 for index, part in ipairs(parts) do
                   if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
@@ -2999,7 +3064,7 @@ if nextKey or list and list[commandAt] then
                 return longestUs
               end
             else
-              F[89] = function(parts, waiter) -- Waits.decide
+              F[95] = function(parts, waiter) -- Waits.decide
                 local delays, hasSharedDenial = nil, false
                 for index = 1, #parts do
                   local part = parts[index]
@@ -3007,7 +3072,7 @@ if nextKey or list and list[commandAt] then
                   local key = changed[position] or F[3](position, false) -- KeyReader.read
                   changed[position] = key
                   local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-                  if waiter and not (delay and delay.waitUs > 0) then delay = F[87](waiter, index, delay) end -- yieldToOlder
+                  if waiter and not (delay and delay.waitUs > 0) then delay = F[93](waiter, index, delay) end -- yieldToOlder
                   if delay then
                     delays = delays or {}
                     delays[index] = delay
@@ -3042,7 +3107,7 @@ if nextKey or list and list[commandAt] then
                               addition = nil
                               break
                             end
-                            local held = F[63](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                            local held = F[68](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
                             if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
                               addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
                               break
@@ -3058,7 +3123,7 @@ if nextKey or list and list[commandAt] then
                             end
                             addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                           until true
-                          local total = addition and F[155](key, addition) -- Tallies.add
+                          local total = addition and F[167](key, addition) -- Tallies.add
                           if addition == nil or total > limit.capacity then isCertain = true end
                         end
                       end
@@ -3072,7 +3137,7 @@ if nextKey or list and list[commandAt] then
                       local delay = delays[index] or { waitUs = 0 }
                       delay.blockedUs = caller.blockedUs
                       if blockUs > 0 and caller.hasCertainExcess then
-                        F[123](key, blockUs) -- Metadata.block
+                        F[133](key, blockUs) -- Metadata.block
                         delay.blockedUs = blockUs
                       end
                       delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -3080,19 +3145,19 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                return F[88](parts, delays), delays -- longestWait
+                return F[94](parts, delays), delays -- longestWait
               end
             end
-          elseif n <= 91 then
-            if n <= 90 then
-              F[90] = function(parts) -- Answers.pushPeeks
+          elseif n <= 97 then
+            if n <= 96 then
+              F[96] = function(parts) -- Answers.pushPeeks
                 for index = 1, #parts do
                   local key = F[21](parts[index].position) -- Keys.forPeek
                   F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
                 end
               end
             else
-              F[91] = function(key, heldUnits, choice) -- Answers.pushPrefix
+              F[97] = function(key, heldUnits, choice) -- Answers.pushPrefix
                 local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
                 if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
                   do
@@ -3103,8 +3168,8 @@ if nextKey or list and list[commandAt] then
                 end
               end
             end
-          elseif n <= 92 then
-            F[92] = function(status, instant, permit) -- pushRetryStatus
+          elseif n <= 98 then
+            F[98] = function(status, instant, permit) -- pushRetryStatus
               length = length + 1
               items[length] = status
               length = length + 1
@@ -3120,194 +3185,201 @@ if nextKey or list and list[commandAt] then
                 items[length] = item
               end
             end
-          else
-            F[93] = function(parts, recordedParts, permitId) -- findRecordedPermit
+          elseif n <= 99 then
+            F[99] = function(parts, recordedParts, permitId) -- findRecordedPermit
               local first, isLost = nil, false
               for index = 1, math.min(#parts, #recordedParts) do
                 local position = parts[index].position
                 local hadPermit = recordedParts[index].flags % 8 >= 4
                 if hadPermit and byKey[position].hasPermits then
-                  local permit = F[76](F[2](position), permitId) -- Permits.find, Keys.forChange
+                  local permit = F[82](F[2](position), permitId) -- Permits.find, Keys.forChange
                   first = permit and (not first or permit.ends < first.ends) and permit or first
                   isLost = isLost or not permit
                 end
               end
               return first, isLost
             end
-          end
-        elseif n <= 97 then
-          if n <= 95 then
-            if n <= 94 then
-              F[94] = function(parts, reference, permitId) -- Answers.repeatRecorded
-                local record
-                repeat
-                  local position = reference.position
-                  local value = values[position]
-                  if not value then
-                    record = nil
-                    break
-                  end
-                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                    record = nil
-                    break
-                  end
-                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                    record = nil
-                    break
-                  end
-                  local missingBytes = partsAt + partsBytes - (#value + 1)
-                  if missingBytes % 8 ~= 0 then
-                    record = nil
-                    break
-                  end
-                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
-                until true
-                if not record then return false end
-                if record.request ~= reference.request then
-                  length = length + 1
-                  items[length] = 2
-                  return true
+          else
+            F[100] = function(parts, reference, permitId) -- Answers.repeatRecorded
+              local record
+              repeat
+                local position = reference.position
+                local value = values[position]
+                if not value then
+                  record = nil
+                  break
                 end
-                local parts2 = { nil }
-                local offset = record.partsAt
-                while offset <= #record.value do
-                  local value = record.value
-                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
-                  local answerAt = afterFlags - 8
-                  local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                  parts2[#parts2 + 1], offset = part, part.nextAt
+                local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                  record = nil
+                  break
                 end
-                local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[93](parts, parts2, permitId) end -- findRecordedPermit
-                local isRevoked = record.status == 'U' or isPermitLost
-                local isAllowed = not isRevoked and record.status ~= 'D'
-                local hasSameLimits = record.hash == reference.hash
-                if hasSameLimits and not isRevoked then
-                  F[92](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
-                  for _2, part in ipairs(parts2) do
-                    for offset2 = part.answerAt, part.nextAt - 1, 8 do
-                      local number = unpackNumbers('<d', part.value, offset2)
-                      length = length + 1
-                      items[length] = number
-                    end
-                  end
-                else
-                  if isAllowed then
-                    F[92](4, record.answeredAt, permit) -- pushRetryStatus
-                  else
-                    F[92](3, record.ends) -- pushRetryStatus
-                  end
-                  if F[80](record) then -- Records.isRefund
-                    F[20](parts) -- Answers.pushStates
-                  else
-                    F[90](parts) -- Answers.pushPeeks
-                  end
+                if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                  record = nil
+                  break
                 end
+                local missingBytes = partsAt + partsBytes - (#value + 1)
+                if missingBytes % 8 ~= 0 then
+                  record = nil
+                  break
+                end
+                if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+              until true
+              if not record then return false end
+              if record.request ~= reference.request then
+                length = length + 1
+                items[length] = 2
                 return true
               end
-            else
-              F[95] = function(parts, permitId) -- Answers.repeatHeld
+              local parts2 = { nil }
+              local offset = record.partsAt
+              while offset <= #record.value do
+                local value = record.value
+                local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                local answerAt = afterFlags - 8
+                local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                parts2[#parts2 + 1], offset = part, part.nextAt
+              end
+              local permit, isPermitLost = nil, false
+              if permitId then permit, isPermitLost = F[99](parts, parts2, permitId) end -- findRecordedPermit
+              local isRevoked = record.status == 'U' or isPermitLost
+              local isAllowed = not isRevoked and record.status ~= 'D'
+              local hasSameLimits = record.hash == reference.hash
+              if hasSameLimits and not isRevoked then
+                F[98](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                for _2, part in ipairs(parts2) do
+                  for offset2 = part.answerAt, part.nextAt - 1, 8 do
+                    local number = unpackNumbers('<d', part.value, offset2)
+                    length = length + 1
+                    items[length] = number
+                  end
+                end
+              else
+                if isAllowed then
+                  F[98](4, record.answeredAt, permit) -- pushRetryStatus
+                else
+                  F[98](3, record.ends) -- pushRetryStatus
+                end
+                if F[86](record) then -- Records.isRefund
+                  F[20](parts) -- Answers.pushStates
+                else
+                  F[96](parts) -- Answers.pushPeeks
+                end
+              end
+              return true
+            end
+          end
+        elseif n <= 105 then
+          if n <= 102 then
+            if n <= 101 then
+              F[101] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[76](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[82](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[92](5, now, first) -- pushRetryStatus
+                F[98](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
+            else
+              F[102] = function(count) -- isInUse
+                return F[117](count) > now -- Counts.endOf
+              end
             end
-          elseif n <= 96 then
-            F[96] = function(count) -- isInUse
-              return F[108](count) > now -- Counts.endOf
+          elseif n <= 103 then
+            F[103] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[58](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
+            end
+          elseif n <= 104 then
+            F[104] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[157](count.limit, limit) -- SameLimit.hasSameFamily
             end
           else
-            F[97] = function(count, limit) -- overflows
-              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[109](count) > limit.capacity -- Counts.usedOf
+            F[105] = function(count) -- fullnessOf
+              return count.limit.kind == 'bucket' and F[57](count.limit, count.state) or F[118](count) -- TokenBucket.levelOf, Counts.usedOf
             end
           end
-        elseif n <= 99 then
-          if n <= 98 then
-            F[98] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[147](count.limit, limit) -- SameLimit.hasSameFamily
-            end
-          else
-            F[99] = function(counts) -- fullestOf
+        elseif n <= 107 then
+          if n <= 106 then
+            F[106] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[109](counts[index]) > F[109](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                if F[105](counts[index]) > F[105](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
               end
               return fullest
             end
-          end
-        elseif n <= 100 then
-          F[100] = function(count, limit) -- continueCount
-            local oldLimit, oldState = count.limit, count.state
-            if oldLimit.rule == limit.rule then
-              return { unpack(oldState) }
-            elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
-            local state = F[69](limit.algorithm.width) -- Numbers.zeros
-            if limit.kind == 'bucket' then
-              do
-                local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
-                local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.rate) / oldLimit.rate)
-                local units = math.min(math.ceil(level2), limit.capacity)
-                F[18](limit, state, units) -- takeFromBucket
-                local refilled = math.max(units - level2, 0)
-                state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
-              end
-            elseif limit.kind == 'sliding-window' then
-              do
-                local entries
-                repeat
-                  local entries2 = {}
-                  for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
-                    local instant, units = unpackNumbers('<dd', entry)
-                    entries2[index] = { instant = instant, units = units }
+          else
+            F[107] = function(count, limit) -- continueCount
+              local oldLimit, oldState = count.limit, count.state
+              if oldLimit.rule == limit.rule then
+                return { unpack(oldState) }
+              elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
+              local state = F[75](limit.algorithm.width) -- Numbers.zeros
+              if limit.kind == 'bucket' then
+                local level = F[57](oldLimit, oldState) - F[58](oldLimit, oldState, limit.capacity) -- TokenBucket.levelOf, TokenBucket.excessOver
+                F[59](limit, state, math.max(level, 0)) -- TokenBucket.setLevel
+              elseif limit.kind == 'sliding-window' then
+                do
+                  local entries
+                  repeat
+                    local entries2 = {}
+                    for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
+                      local instant, units = unpackNumbers('<dd', entry)
+                      entries2[index] = { instant = instant, units = units }
+                    end
+                    if #entries2 == 0 then
+                      entries = { { instant = oldState[2], units = oldState[1] } }
+                      break
+                    end
+                    entries = entries2
+                  until true
+                  state[1] = now - now % limit.windowUs
+                  for _2, entry in ipairs(entries) do
+                    if entry.instant >= state[1] then
+                      state[2] = state[2] + entry.units
+                    elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
                   end
-                  if #entries2 == 0 then
-                    entries = { { instant = oldState[2], units = oldState[1] } }
-                    break
-                  end
-                  entries = entries2
-                until true
-                state[1] = now - now % limit.windowUs
-                for _2, entry in ipairs(entries) do
-                  if entry.instant >= state[1] then
-                    state[2] = state[2] + entry.units
-                  elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
+                end
+              elseif limit.kind == 'sliding-log' then
+                do
+                  local instant, units = oldState[1], oldState[2]
+                  if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
                 end
               end
-            elseif limit.kind == 'sliding-log' then
-              do
-                local instant, units = oldState[1], oldState[2]
-                if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
-              end
+              return state
             end
-            return state
           end
-        elseif n <= 101 then
-          F[101] = function(limit, merged) -- startCount
-            local state, units = F[69](limit.algorithm.width), F[110](merged) -- Numbers.zeros, Counts.mergedUnits
+        elseif n <= 108 then
+          F[108] = function(limit, merged) -- startCount
+            local state, units = F[75](limit.algorithm.width), F[119](merged) -- Numbers.zeros, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
             end
             return state
           end
+        elseif n <= 109 then
+          F[109] = function(counts, isObsolete) -- findInactive
+            local inactive = {}
+            for _2, count in ipairs(counts) do
+              if not isObsolete[count] and F[102](count) then inactive[#inactive + 1] = count end -- isInUse
+            end
+            return inactive
+          end
         else
-          F[102] = function(key, rulesAt) -- ChangedLimits.carryOver
-            local counts, ledgerAt = F[106](key.value, rulesAt, key.name) -- Counts.decode
+          F[110] = function(key, rulesAt) -- ChangedLimits.carryOver
+            local counts, ledgerAt = F[115](key.value, rulesAt, key.name) -- Counts.decode
             if not counts or #counts == 0 then return nil end
-            F[145](key.policy) -- Rules.nameLimits
-            local predecessors = F[153](counts, key.limits) -- SameLimit.keptCounts
-            local oldInactive, merged = F[121](key) -- Metadata.loadInactive
+            F[155](key.policy) -- Rules.nameLimits
+            local predecessors = F[164](counts, key.limits) -- SameLimit.keptCounts
+            local oldInactive, merged = F[131](key) -- Metadata.loadInactive
             for _2, count in ipairs(oldInactive) do
+              count.presentBucket = F[165](count, key.limits) -- SameLimit.findBucketVersion
               counts[#counts + 1] = count
             end
             local states, isObsolete = {}, {}
@@ -3322,8 +3394,8 @@ if nextKey or list and list[commandAt] then
                 end
                 local candidates = {}
                 for _2, count2 in ipairs(counts) do
-                  local belongsToLimit = count2 == predecessor or F[98](count2, limit) -- wasLeftBy
-                  if belongsToLimit and F[96](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                  local belongsToLimit = count2 == predecessor or F[104](count2, limit) or count2.presentBucket == limit -- wasLeftBy
+                  if belongsToLimit and F[102](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                 end
                 local ownCounts, obsoleteByCandidate2 = {}, {}
                 for _2, count2 in ipairs(candidates) do
@@ -3331,9 +3403,9 @@ if nextKey or list and list[commandAt] then
                   obsoleteByCandidate2[count2] = hasSameId
                   if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                 end
-                local fullestOwn = F[99](ownCounts) -- fullestOf
-                if fullestOwn and F[97](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                count, obsoleteByCandidate = F[99](candidates), obsoleteByCandidate2 -- fullestOf
+                local fullestOwn = F[106](ownCounts) -- fullestOf
+                if fullestOwn and F[103](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                count, obsoleteByCandidate = F[106](candidates), obsoleteByCandidate2 -- fullestOf
               until true
               for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                 isObsolete[candidate] = isCandidateObsolete
@@ -3348,12 +3420,12 @@ if nextKey or list and list[commandAt] then
                     break
                   end
                   if not source then
-                    F[60](limit.entries) -- Entries.delete
+                    F[65](limit.entries) -- Entries.delete
                   elseif limit.kind == 'sliding-log' then
                     do
                       local name = limit.entries
                       local log = call('LRANGE', source, 0, -1)
-                      F[60](name) -- Entries.delete
+                      F[65](name) -- Entries.delete
                       for first = 1, #log, 1000 do
                         call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
                       end
@@ -3362,7 +3434,7 @@ if nextKey or list and list[commandAt] then
                     do
                       local name = limit.entries
                       local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                      F[60](name) -- Entries.delete
+                      F[65](name) -- Entries.delete
                       for index2 = 1, #membersAndScores, 2 do
                         local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
                         call('ZADD', name, score, member)
@@ -3372,42 +3444,30 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 until true
               end
-              states[index] = count and F[100](count, limit) or F[101](limit, merged) -- continueCount, startCount
+              states[index] = count and F[107](count, limit) or F[108](limit, merged) -- continueCount, startCount
             end
-            local inactive = {}
-            for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[96](count) then inactive[#inactive + 1] = count end -- isInUse
-            end
-            do
-              local metadata = key.metadata
-              while #inactive > 16 do
-                local nextToMerge = 1
-                for index = 2, #inactive do
-                  if F[112](inactive[index]) < F[112](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
-                end
-                local count = table.remove(inactive, nextToMerge)
-                metadata.merged = F[111](metadata.merged, count) -- mergeCount
-              end
-              metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
-              for _2, count in ipairs(inactive) do
-                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[108](count)) -- Counts.endOf
-              end
-            end
+            local inactive = F[109](counts, isObsolete) -- findInactive
+            F[122](key.metadata, inactive) -- Counts.setInactive
             return states, ledgerAt
           end
         end
-      elseif n <= 111 then
-        if n <= 106 then
-          if n <= 104 then
-            if n <= 103 then
-              F[103] = function(position, cost) -- checkOnce
+      elseif n <= 119 then
+        if n <= 114 then
+          if n <= 112 then
+            if n <= 111 then
+              F[111] = function(count, limits) -- isLargerBucket
+                local present = F[165](count, limits) -- SameLimit.findBucketVersion
+                return present and count.limit.capacity > present.capacity
+              end
+            else
+              F[112] = function(position, cost) -- checkOnce
                 local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
                 local watchedParts = key.policy.hasThresholds and { { position = position } }
-                local levelsBefore = watchedParts and F[116](watchedParts) -- Levels.ofParts
+                local levelsBefore = watchedParts and F[126](watchedParts) -- Levels.ofParts
                 local delay = F[5](key, cost) -- KeyState.peek
                 local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-                local heldUnits = not isTaken and key.ledger and F[63](key) or 0 -- Holds.heldUnits
-                F[91](key, heldUnits, '') -- Answers.pushPrefix
+                local heldUnits = not isTaken and key.ledger and F[68](key) or 0 -- Holds.heldUnits
+                F[97](key, heldUnits, '') -- Answers.pushPrefix
                 if isTaken then F[10](key, cost) end -- KeyState.take
                 for index, limit in ipairs(key.limits) do
                   local state = key.states[index]
@@ -3427,41 +3487,43 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                if levelsBefore then F[117](levelsBefore, F[116](watchedParts)) end -- Levels.push, Levels.ofParts
-              end
-            else
-              F[104] = function(parts, blockUs) -- blockKey
-                local position = parts[1].position
-                local key = changed[position] or F[3](position, false) -- KeyReader.read
-                changed[position] = key
-                if blockUs then
-                  F[123](key, blockUs) -- Metadata.block
-                else
-                  do
-                    local metadata = F[119](key) -- unshare
-                    metadata.blockedUntil, metadata.blockUs = 0, 0
-                  end
-                end
-                length = length + 1
-                items[length] = 1
-                F[20](parts) -- Answers.pushStates
+                if levelsBefore then F[127](levelsBefore, F[126](watchedParts)) end -- Levels.push, Levels.ofParts
               end
             end
-          elseif n <= 105 then
-            F[105] = function(parts) -- peekKeys
+          elseif n <= 113 then
+            F[113] = function(parts, blockUs) -- blockKey
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              if blockUs then
+                F[133](key, blockUs) -- Metadata.block
+              else
+                do
+                  local metadata = F[129](key) -- unshare
+                  metadata.blockedUntil, metadata.blockUs = 0, 0
+                end
+              end
               length = length + 1
-              items[length] = 0
-              F[90](parts) -- Answers.pushPeeks
+              items[length] = 1
+              F[20](parts) -- Answers.pushStates
             end
           else
-            F[106] = function(text, offset, keyName) -- Counts.decode
+            F[114] = function(parts) -- peekKeys
+              length = length + 1
+              items[length] = 0
+              F[96](parts) -- Answers.pushPeeks
+            end
+          end
+        elseif n <= 116 then
+          if n <= 115 then
+            F[115] = function(text, offset, keyName) -- Counts.decode
               local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
               if not rules then return nil end
               local counts = {}
               for limitText in string.gmatch(rules, '[^;]+') do
                 local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[143](rule) or F[144](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[141](limit, limitText) end -- setIdentity
+                local limit = F[153](rule) or F[154](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[151](limit, limitText) end -- setIdentity
                 if not limit or #counts == 64 then return nil end
                 local width = limit.algorithm.width
                 local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3472,26 +3534,24 @@ if nextKey or list and list[commandAt] then
               end
               return counts, stateAt
             end
-          end
-        elseif n <= 108 then
-          if n <= 107 then
-            F[107] = function(counts) -- Counts.encode
+          else
+            F[116] = function(counts) -- Counts.encode
               local texts, states = {}, ''
               for index, count in ipairs(counts) do
                 texts[index] = count.limit.text
-                states = states .. pack(F[68](#count.state), unpack(count.state)) -- Numbers.formatOf
+                states = states .. pack(F[74](#count.state), unpack(count.state)) -- Numbers.formatOf
               end
               return table.concat(texts, ';') .. '|' .. states
             end
-          else
-            F[108] = function(count) -- Counts.endOf
-              local limit = count.limit
-              if not limit.kind then return now end
-              return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
-            end
           end
-        elseif n <= 109 then
-          F[109] = function(count) -- Counts.usedOf
+        elseif n <= 117 then
+          F[117] = function(count) -- Counts.endOf
+            local limit = count.limit
+            if not limit.kind then return now end
+            return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
+          end
+        elseif n <= 118 then
+          F[118] = function(count) -- Counts.usedOf
             local limit = count.limit
             if not limit.kind or limit.kind == 'concurrency' then
               return 0
@@ -3502,40 +3562,55 @@ if nextKey or list and list[commandAt] then
             limit.algorithm.advance(limit, copy)
             return limit.algorithm.consumed(limit, copy)
           end
-        elseif n <= 110 then
-          F[110] = function(merged) -- Counts.mergedUnits
+        else
+          F[119] = function(merged) -- Counts.mergedUnits
             if now >= merged.ends then
               return 0
             elseif now <= merged.from then return merged.units end
             return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
           end
-        else
-          F[111] = function(merged, count) -- mergeCount
-            local ends = F[108](count) -- Counts.endOf
-            local from = count.limit.kind == 'bucket' and now or ends
-            return { units = math.max(F[110](merged), F[109](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
-          end
         end
-      elseif n <= 115 then
-        if n <= 113 then
-          if n <= 112 then
-            F[112] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[108](count) -- Counts.endOf
+      elseif n <= 124 then
+        if n <= 121 then
+          if n <= 120 then
+            F[120] = function(merged, count) -- mergeCount
+              local ends = F[117](count) -- Counts.endOf
+              local from = count.limit.kind == 'bucket' and now or ends
+              return { units = math.max(F[119](merged), F[118](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
             end
           else
-            F[113] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
-              local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[78](...) } -- Records.fromArguments
-              if hold then
-                local periodStart, ttlUs = unpack(hold)
-                options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
-              end
-              return options
+            F[121] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[117](count) -- Counts.endOf
             end
           end
-        elseif n <= 114 then
-          F[114] = function(parts, ...) -- Give.run
-            local options = F[113](...) -- readOptions
+        elseif n <= 122 then
+          F[122] = function(metadata, inactive) -- Counts.setInactive
+            while #inactive > 16 do
+              local nextToMerge = 1
+              for index = 2, #inactive do
+                if F[121](inactive[index]) < F[121](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+              end
+              local count = table.remove(inactive, nextToMerge)
+              metadata.merged = F[120](metadata.merged, count) -- mergeCount
+            end
+            metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
+            for _2, count in ipairs(inactive) do
+              metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[117](count)) -- Counts.endOf
+            end
+          end
+        elseif n <= 123 then
+          F[123] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+            local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
+            local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[84](...) } -- Records.fromArguments
+            if hold then
+              local periodStart, ttlUs = unpack(hold)
+              options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
+            end
+            return options
+          end
+        else
+          F[124] = function(parts, ...) -- Give.run
+            local options = F[123](...) -- readOptions
             local record, units = options.record, parts[1].cost
             local isRollback = options.takeRecordPosition ~= false
             if isRollback then
@@ -3566,10 +3641,10 @@ if nextKey or list and list[commandAt] then
                   if missingBytes ~= 0 then partsAt = #value + 1 end
                   record2, record_ends = true, ends
                 until true
-                if record2 then F[82](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                if record2 then F[88](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
               end
             end
-            if record and F[94](parts, record) then return end -- Answers.repeatRecorded
+            if record and F[100](parts, record) then return end -- Answers.repeatRecorded
             local position = parts[1].position
             local key = changed[position] or F[3](position, false) -- KeyReader.read
             changed[position] = key
@@ -3592,7 +3667,7 @@ if nextKey or list and list[commandAt] then
                     local limit2, state2 = key.limits[index], key.states[index]
                     local refunds = key.ledger.refunds and key.ledger.refunds[index]
                     local fullAt = state2[1] > now and state2[1] or now
-                    local newestMark = refunds and F[131](refunds, fullAt) or fullAt -- Refunds.positionOf
+                    local newestMark = refunds and F[141](refunds, fullAt) or fullAt -- Refunds.positionOf
                     local returnsAt
                     repeat
                       if mark and refunds then
@@ -3609,7 +3684,7 @@ if nextKey or list and list[commandAt] then
                     local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                     if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                       local hasMark = mark and mark ~= 2 ^ 1024
-                      key.ledger.refunds = key.ledger.refunds or F[135](key, '') -- Refunds.decode
+                      key.ledger.refunds = key.ledger.refunds or F[145](key, '') -- Refunds.decode
                       do
                         local refunds2 = key.ledger.refunds[index]
                         local position2 = hasMark and mark or newestMark - givenUs
@@ -3641,6 +3716,7 @@ if nextKey or list and list[commandAt] then
                   end
                 elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
               end
+              F[72](key, -units) -- KeyState.chargeInactive
               isGiven = true
             until true
             if isGiven and options.hold then
@@ -3685,15 +3761,15 @@ if nextKey or list and list[commandAt] then
               F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
             end
           end
-        else
-          F[115] = function(key, limit, state) -- levelOf
-            local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[63](key, since), 0) -- Holds.heldUnits
-          end
         end
-      elseif n <= 117 then
-        if n <= 116 then
-          F[116] = function(parts) -- Levels.ofParts
+      elseif n <= 126 then
+        if n <= 125 then
+          F[125] = function(key, limit, state) -- levelOf
+            local since = limit.algorithm.hasPeriods and state[1] or 0
+            return math.max(limit.algorithm.consumed(limit, state) - F[68](key, since), 0) -- Holds.heldUnits
+          end
+        else
+          F[126] = function(parts) -- Levels.ofParts
             local levels = nil
             for _2, part in ipairs(parts) do
               if byKey[part.position].hasThresholds then
@@ -3701,104 +3777,104 @@ if nextKey or list and list[commandAt] then
                 F[5](key, 0) -- KeyState.peek
                 levels = levels or {}
                 for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[115](key, limit, key.states[index]) -- levelOf
+                  levels[#levels + 1] = F[125](key, limit, key.states[index]) -- levelOf
                 end
               end
             end
             return levels
           end
-        else
-          F[117] = function(before, after) -- Levels.push
+        end
+      elseif n <= 127 then
+        F[127] = function(before, after) -- Levels.push
+          length = length + 1
+          items[length] = '!'
+          for _2, level in ipairs(before) do
             length = length + 1
-            items[length] = '!'
-            for _2, level in ipairs(before) do
-              length = length + 1
-              items[length] = level
-            end
-            for _2, level in ipairs(after) do
-              length = length + 1
-              items[length] = level
-            end
+            items[length] = level
+          end
+          for _2, level in ipairs(after) do
+            length = length + 1
+            items[length] = level
           end
         end
-      elseif n <= 118 then
-        F[118] = function(choice) -- Metadata.forChoice
+      elseif n <= 128 then
+        F[128] = function(choice) -- Metadata.forChoice
           return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
         end
-      elseif n <= 119 then
-        F[119] = function(key) -- unshare
+      else
+        F[129] = function(key) -- unshare
           if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
           return key.metadata
         end
-      else
-        F[120] = function(key) -- readBlockAndInactive
-          local value = key.value
-          local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
-          if not head then return nil end
-          local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
-          if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-          local metadata = F[119](key) -- unshare
-          if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
-          if inactiveUntil > now then
-            metadata.inactiveUntil = inactiveUntil
-            metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
-          end
-          return 33 + textBytes + 1
-        end
       end
-    elseif n <= 138 then
-      if n <= 129 then
-        if n <= 124 then
-          if n <= 122 then
-            if n <= 121 then
-              F[121] = function(key) -- Metadata.loadInactive
-                local metadata = F[119](key) -- unshare
+    elseif n <= 148 then
+      if n <= 138 then
+        if n <= 133 then
+          if n <= 131 then
+            if n <= 130 then
+              F[130] = function(key) -- readBlockAndInactive
+                local value = key.value
+                local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
+                if not head then return nil end
+                local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
+                if textBytes % 1 ~= 0 or textBytes > #value then return nil end
+                local metadata = F[129](key) -- unshare
+                if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
+                if inactiveUntil > now then
+                  metadata.inactiveUntil = inactiveUntil
+                  metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
+                end
+                return 33 + textBytes + 1
+              end
+            else
+              F[131] = function(key) -- Metadata.loadInactive
+                local metadata = F[129](key) -- unshare
                 if not metadata.inactive then
                   local text = metadata.inactiveText
                   local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
                   local units, from, ends = unpack(merged)
                   metadata.merged = { units = units, from = from, ends = ends }
-                  metadata.inactive = F[106](text, 25, key.name) or {} -- Counts.decode
+                  metadata.inactive = F[115](text, 25, key.name) or {} -- Counts.decode
                 end
                 return metadata.inactive, metadata.merged
               end
-            else
-              F[122] = function(key) -- Metadata.encodeHeader
-                local metadata, policy = key.metadata, key.policy
-                local header = policy.header
-                if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
-                if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
-                local text
-                repeat
-                  local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
-                  if not isLoaded then
-                    text = metadata.inactiveText
-                    break
-                  end
-                  local merged = metadata.merged
-                  text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[107](metadata.inactive) -- Counts.encode
-                until true
-                local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
-                return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
-              end
             end
-          elseif n <= 123 then
-            F[123] = function(key, blockUs) -- Metadata.block
-              local metadata = F[119](key) -- unshare
-              if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+          elseif n <= 132 then
+            F[132] = function(key) -- Metadata.encodeHeader
+              local metadata, policy = key.metadata, key.policy
+              local header = policy.header
+              if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
+              if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
+              local text
+              repeat
+                local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
+                if not isLoaded then
+                  text = metadata.inactiveText
+                  break
+                end
+                local merged = metadata.merged
+                text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[116](metadata.inactive) -- Counts.encode
+              until true
+              local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
+              return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
             end
           else
-            F[124] = function(key) -- Metadata.storeChoice
+            F[133] = function(key, blockUs) -- Metadata.block
+              local metadata = F[129](key) -- unshare
+              if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+            end
+          end
+        elseif n <= 135 then
+          if n <= 134 then
+            F[134] = function(key) -- Metadata.storeChoice
               if key.metadata.isShared then
                 key.metadata = key.policy.metadata
               else
                 key.metadata.choice = key.policy.choice
               end
             end
-          end
-        elseif n <= 126 then
-          if n <= 125 then
-            F[125] = function(fields) -- OldestWaiters.decodeWaiter
+          else
+            F[135] = function(fields) -- OldestWaiters.decodeWaiter
               local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
               local queues = {}
               for index = 4, #fields, 2 do
@@ -3806,69 +3882,69 @@ if nextKey or list and list[commandAt] then
               end
               return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
             end
-          else
-            F[126] = function(queue) -- readOldest
-              local value = queue.entryPosition and values[queue.entryPosition]
-              if not value or #value < 24 then return nil end
-              local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
-              local isCurrent = ends > now and ends <= now + 10000000 + 250000
-              if not isCurrent then return nil end
-              return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
-            end
           end
-        elseif n <= 127 then
-          F[127] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-            local oldest = F[126](waiter.queues[keyIndex]) -- readOldest
+        elseif n <= 136 then
+          F[136] = function(queue) -- readOldest
+            local value = queue.entryPosition and values[queue.entryPosition]
+            if not value or #value < 24 then return nil end
+            local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
+            local isCurrent = ends > now and ends <= now + 10000000 + 250000
+            if not isCurrent then return nil end
+            return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
+          end
+        elseif n <= 137 then
+          F[137] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+            local oldest = F[136](waiter.queues[keyIndex]) -- readOldest
             return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
           end
-        elseif n <= 128 then
-          F[128] = function(oldLimit, mark, limit) -- carryMark
-            if not F[148](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+        else
+          F[138] = function(oldLimit, mark, limit) -- carryMark
+            if not F[158](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
             local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
             return hasMoved and -mark or mark
           end
-        else
-          F[129] = function(baseSum) -- createRefunds
-            return { baseSum = baseSum, positions = {}, sizes = {} }
-          end
         end
-      elseif n <= 133 then
-        if n <= 131 then
-          if n <= 130 then
-            F[130] = function(refunds) -- totalOf
+      elseif n <= 143 then
+        if n <= 140 then
+          if n <= 139 then
+            F[139] = function(baseSum) -- createRefunds
+              return { baseSum = baseSum, positions = {}, sizes = {} }
+            end
+          else
+            F[140] = function(refunds) -- totalOf
               local total = refunds.baseSum
               for index = 1, #refunds.sizes do
                 total = total + refunds.sizes[index]
               end
               return total
             end
-          else
-            F[131] = function(refunds, instant) -- Refunds.positionOf
-              return instant + F[130](refunds) -- totalOf
-            end
           end
-        elseif n <= 132 then
-          F[132] = function(refunds, fullAt) -- Refunds.issueMark
-            local position = F[131](refunds, fullAt) -- Refunds.positionOf
+        elseif n <= 141 then
+          F[141] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[140](refunds) -- totalOf
+          end
+        elseif n <= 142 then
+          F[142] = function(refunds, fullAt) -- Refunds.issueMark
+            local position = F[141](refunds, fullAt) -- Refunds.positionOf
             local lastPosition = refunds.positions[#refunds.positions]
-            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[130](refunds), {}, {} end -- totalOf
+            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[140](refunds), {}, {} end -- totalOf
             return position
           end
         else
-          F[133] = function(policy) -- rulesIdOf
+          F[143] = function(policy) -- rulesIdOf
             policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.rulesId
           end
         end
-      elseif n <= 135 then
-        if n <= 134 then
-          F[134] = function(numbers) -- splitByLimit
+      elseif n <= 145 then
+        if n <= 144 then
+          F[144] = function(numbers) -- splitByLimit
             local byLimit, at = {}, 1
             while true do
               local baseSum, count = numbers[at], numbers[at + 1]
               if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
               at = at + 2
-              local refunds = F[129](baseSum) -- createRefunds
+              local refunds = F[139](baseSum) -- createRefunds
               for index = 1, count do
                 refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
@@ -3877,37 +3953,37 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[135] = function(key, text) -- Refunds.decode
+          F[145] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[134](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[133](key.policy) then return stored end -- rulesIdOf
+            local stored = F[144](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[143](key.policy) then return stored end -- rulesIdOf
             local limitCount = #key.limits
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[130](refunds)) -- totalOf
+              largest = math.max(largest, F[140](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, limitCount do
-              byLimit[index] = F[129](largest) -- createRefunds
+              byLimit[index] = F[139](largest) -- createRefunds
             end
             return byLimit
           end
         end
-      elseif n <= 136 then
-        F[136] = function(byLimit, policy) -- Refunds.encode
+      elseif n <= 146 then
+        F[146] = function(byLimit, policy) -- Refunds.encode
           local text, hasAny = '', false
           for _2, refunds in ipairs(byLimit) do
             local numbers = { refunds.baseSum, #refunds.positions }
             for index, position in ipairs(refunds.positions) do
               numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
             end
-            text = text .. pack(F[68](#numbers), unpack(numbers)) -- Numbers.formatOf
+            text = text .. pack(F[74](#numbers), unpack(numbers)) -- Numbers.formatOf
             hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
           end
-          return hasAny and F[133](policy) .. text or '' -- rulesIdOf
+          return hasAny and F[143](policy) .. text or '' -- rulesIdOf
         end
-      elseif n <= 137 then
-        F[137] = function(limit, state, clearsPrevious) -- clearLimit
+      elseif n <= 147 then
+        F[147] = function(limit, state, clearsPrevious) -- clearLimit
           if limit.keepsPrevious and not clearsPrevious then
             if now < state[6] then F[22](state) end -- freeEarlier
             if now < state[3] then state[2] = state[5] end
@@ -3920,15 +3996,15 @@ if nextKey or list and list[commandAt] then
           return nil
         end
       else
-        F[138] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+        F[148] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
           if onlyLimit then
             do
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               local limit = key.limits[onlyLimit]
-              F[137](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-              if limit.entries then F[60](limit.entries) end -- Entries.delete
+              F[147](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              if limit.entries then F[65](limit.entries) end -- Entries.delete
             end
           else
             do
@@ -3945,10 +4021,10 @@ if nextKey or list and list[commandAt] then
               key2.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[121](key2) -- Metadata.loadInactive
-                  local oldInactive = F[121](key) -- Metadata.loadInactive
+                  local inactive = F[131](key2) -- Metadata.loadInactive
+                  local oldInactive = F[131](key) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
-                    local totalUntil = count.limit.keepsPrevious and F[137](count.limit, count.state) -- clearLimit
+                    local totalUntil = count.limit.keepsPrevious and F[147](count.limit, count.state) -- clearLimit
                     if totalUntil then
                       inactive[#inactive + 1] = count
                       key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -3956,7 +4032,7 @@ if nextKey or list and list[commandAt] then
                   end
                   local hasTotal = #inactive > 0
                   for index, limit in ipairs(key.limits) do
-                    local totalUntil = F[137](limit, key.states[index]) -- clearLimit
+                    local totalUntil = F[147](limit, key.states[index]) -- clearLimit
                     hasTotal = hasTotal or totalUntil ~= nil
                   end
                   if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -3970,11 +4046,11 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       end
-    elseif n <= 147 then
-      if n <= 142 then
-        if n <= 140 then
-          if n <= 139 then
-            F[139] = function(durationUs) -- formatDuration
+    elseif n <= 158 then
+      if n <= 153 then
+        if n <= 150 then
+          if n <= 149 then
+            F[149] = function(durationUs) -- formatDuration
               local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
               for _2, unit in ipairs(units) do
                 local name, unitUs = unpack(unit)
@@ -3983,25 +4059,25 @@ if nextKey or list and list[commandAt] then
               return nil
             end
           else
-            F[140] = function(limit) -- impliedId
+            F[150] = function(limit) -- impliedId
               if limit.kind == 'calendar-window' then
                 return F[25](limit.rule) -- CalendarWindow.impliedId
               elseif limit.kind == 'bucket' then
                 return '/1s'
               elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[139](limit.windowUs) or limit.rule) -- formatDuration
+              return '/' .. (limit.windowUs and F[149](limit.windowUs) or limit.rule) -- formatDuration
             end
           end
-        elseif n <= 141 then
-          F[141] = function(limit, text) -- setIdentity
+        elseif n <= 151 then
+          F[151] = function(limit, text) -- setIdentity
             limit.text = text
             limit.needsSameId = string.sub(text, 1, 1) == '~'
             limit.countId = limit.needsSameId and string.sub(text, 2) or text
             limit.rule = string.match(limit.countId, '[^=]*$')
-            limit.id = string.match(limit.countId, '^(.*)=') or F[140](limit) -- impliedId
+            limit.id = string.match(limit.countId, '^(.*)=') or F[150](limit) -- impliedId
           end
-        else
-          F[142] = function(rule, pattern) -- numbersIn
+        elseif n <= 152 then
+          F[152] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -4009,36 +4085,37 @@ if nextKey or list and list[commandAt] then
             end
             return numbers[1] and numbers
           end
-        end
-      elseif n <= 144 then
-        if n <= 143 then
-          F[143] = function(rule) -- createKnownLimit
+        else
+          F[153] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[142]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[152]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
+            if limit.kind == 'bucket' then limit.capacity, limit.isTokenBucket = tonumber(string.match(rule, '%d+$')), code == 'tb' end
             return limit
           end
-        else
-          F[144] = function(rule) -- createUnknownLimit
+        end
+      elseif n <= 155 then
+        if n <= 154 then
+          F[154] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
-        end
-      elseif n <= 145 then
-        F[145] = function(policy) -- Rules.nameLimits
-          if policy.limits[1].rule then return end
-          local nextText = string.gmatch(policy.rules, '[^;]+')
-          for _2, limit in ipairs(policy.limits) do
-            F[141](limit, nextText()) -- setIdentity
+        else
+          F[155] = function(policy) -- Rules.nameLimits
+            if policy.limits[1].rule then return end
+            local nextText = string.gmatch(policy.rules, '[^;]+')
+            for _2, limit in ipairs(policy.limits) do
+              F[151](limit, nextText()) -- setIdentity
+            end
           end
         end
-      elseif n <= 146 then
-        F[146] = function(limit) -- familyOf
+      elseif n <= 156 then
+        F[156] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -4046,68 +4123,85 @@ if nextKey or list and list[commandAt] then
           elseif limit.kind == 'calendar-window' then return F[25](limit.rule) end -- CalendarWindow.impliedId
           return limit.rule
         end
+      elseif n <= 157 then
+        F[157] = function(first, second) -- SameLimit.hasSameFamily
+          return F[156](first) == F[156](second) -- familyOf, familyOf
+        end
       else
-        F[147] = function(first, second) -- SameLimit.hasSameFamily
-          return F[146](first) == F[146](second) -- familyOf, familyOf
+        F[158] = function(first, second) -- SameLimit.hasSamePace
+          return F[157](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
         end
       end
-    elseif n <= 151 then
-      if n <= 149 then
-        if n <= 148 then
-          F[148] = function(first, second) -- SameLimit.hasSamePace
-            return F[147](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
-          end
-        else
-          F[149] = function(limit) -- hasName
+    elseif n <= 163 then
+      if n <= 160 then
+        if n <= 159 then
+          F[159] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
+        else
+          F[160] = function(oldCounts, limits) -- countUses
+            local all, byId, byUnit = {}, {}, { permits = 0, units = 0 }
+            local addUse = function(limit)
+              all[#all + 1] = limit
+              byId[limit.id] = (byId[limit.id] or 0) + 1
+              byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
+            end
+            for _2, count in ipairs(oldCounts) do
+              addUse(count.limit)
+            end
+            for _2, limit in ipairs(limits) do
+              addUse(limit)
+            end
+            return { limits = all, byId = byId, byUnit = byUnit }
+          end
         end
-      elseif n <= 150 then
-        F[150] = function(oldCounts, limits) -- countUses
-          local byId, byUnit = {}, { permits = 0, units = 0 }
-          local addUse = function(limit)
-            byId[limit.id] = (byId[limit.id] or 0) + 1
-            byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
+      elseif n <= 161 then
+        F[161] = function(new, uses) -- areAloneInPace
+          local changed2 = 0
+          for _2, limit in ipairs(uses.limits) do
+            if not (uses.byId[limit.id] > 1) and F[158](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
           end
-          for _2, count in ipairs(oldCounts) do
-            addUse(count.limit)
-          end
-          for _2, limit in ipairs(limits) do
-            addUse(limit)
-          end
-          return { byId = byId, byUnit = byUnit }
+          return changed2 == 2
         end
-      else
-        F[151] = function(old, new, uses) -- isSameLimit
+      elseif n <= 162 then
+        F[162] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[149](old) and F[149](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[149](old) or F[149](new)) and F[148](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[159](old) and F[159](new) then return F[158](old, new) and F[161](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
+          local onlyNameDiffers = (F[159](old) or F[159](new)) and F[158](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
-      end
-    elseif n <= 153 then
-      if n <= 152 then
-        F[152] = function(oldCounts, limit, uses) -- findSameCount
+      else
+        F[163] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[151](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[162](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
-      else
-        F[153] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[150](oldCounts, limits) -- countUses
+      end
+    elseif n <= 165 then
+      if n <= 164 then
+        F[164] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[160](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[152](oldCounts, limit, uses) -- findSameCount
-            if count and F[147](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[163](oldCounts, limit, uses) -- findSameCount
+            if count and F[157](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
+      else
+        F[165] = function(count, limits) -- SameLimit.findBucketVersion
+          local kept = count.limit.kind == 'bucket' and F[164]({ count }, limits) or {} -- SameLimit.keptCounts
+          for index, limit in ipairs(limits) do
+            if kept[index] then return limit end
+          end
+          return nil
+        end
       end
-    elseif n <= 154 then
-      F[154] = function(parts) -- TakeOrCharge.run
+    elseif n <= 166 then
+      F[166] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -4118,8 +4212,8 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[124](key) end -- Metadata.storeChoice
-              F[67](key, part.cost) -- KeyState.charge
+              if key.policy.hasCounts then F[134](key) end -- Metadata.storeChoice
+              F[73](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -4130,11 +4224,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[90](parts) -- Answers.pushPeeks
+          F[96](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 155 then
-      F[155] = function(key, addition) -- Tallies.add
+    elseif n <= 167 then
+      F[167] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4152,17 +4246,17 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[156] = function(parts) -- Usage.run
+      F[168] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[91](key, 0, lastChoice) -- Answers.pushPrefix
+        F[97](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[62](key2) -- Holds.list
+          local holds = F[67](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4207,5 +4301,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 5f4148cf81320e7635fa6280a24b3ad1dc33f086 and "user_script:12", see line 12.
+-- If an error of Redis names the script aff97e79930ff66be143cfb8cc16aa29f2ce9b51 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

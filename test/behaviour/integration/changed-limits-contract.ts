@@ -90,6 +90,34 @@ function matchingContract(openStore: OpenStore): void {
     }
   });
 
+  test("a limit keeps its count if it is renamed, also while both names are in use", async () => {
+    const monthly = (limit: number) => calendarWindow({ limit, per: "month" });
+    for (const kind of [...ALGORITHMS, monthly]) {
+      const { countAllowed } = await openKey(openStore);
+      const [before, after] = ["month", "monthly"].map((name) =>
+        policyOf({ ...kind(10, 30 * DAY), name }, fixed(50, HOUR)),
+      );
+
+      assert.equal(await countAllowed([before!], { count: 6, from: HOUR }), 6, kind.name);
+      assert.equal(await countAllowed([after!, before!], { count: 12, from: HOUR }), 4, kind.name);
+    }
+  });
+
+  test("a new name starts a new count if several limits of its period go or come", async () => {
+    const named = (...names: string[]) =>
+      policyOf(...names.map((name) => ({ ...fixed(10, DAY), name })));
+    const changes = [
+      { before: named("a", "b"), after: named("c"), left: 10 },
+      { before: named("a"), after: named("b", "c"), left: 10 },
+      { before: named("a", "b"), after: named("c", "b"), left: 4 },
+    ];
+    for (const { before, after, left } of changes) {
+      const { check, peek } = await openKey(openStore);
+      await check(HOUR, before, 6);
+      assert.equal((await peek(HOUR, after, 0)).limits![0]!.remaining, left);
+    }
+  });
+
   test("two buckets that get names and capacities at once keep their own levels", async () => {
     const { check, peek } = await openKey(openStore);
     const [fast, slow] = [bucket(10, MINUTE), bucket(20, DAY)];

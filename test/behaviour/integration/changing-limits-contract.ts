@@ -141,26 +141,61 @@ export function changingLimitsContract(numRuns: number, openStore: OpenStore): v
     await fc.assert(property, { numRuns: Math.ceil(numRuns / 5) });
   });
 
-  changingBucketsContract(openStore);
+  changingBucketsContract(numRuns, openStore);
 }
 
-/** A bucket that is too small for a count puts it aside. docs/design/changed-limits.md states the price. */
-function changingBucketsContract(openStore: OpenStore): void {
+/** A bucket that is too small for a count puts it aside, where it goes on counting. */
+function changingBucketsContract(numRuns: number, openStore: OpenStore): void {
   const large = policyOf(tokenBucket({ capacity: 10, refill: "1/s" }));
   const small = policyOf(tokenBucket({ capacity: 5, refill: "1/s" }));
 
-  test("a key that alternates between two sizes of a bucket gets at most the refill of both", async () => {
-    const { countAllowed } = await openKey(openStore);
-    const seconds = 12;
+  const anyBucket = fc.record({
+    capacity: fc.constantFrom(1, 3, 5, 10),
+    // Equal rates with different ids, and a slower one.
+    refill: fc.constantFrom("1/s", "60/m", "1/3s"),
+  });
+  const anyFlood = fc.array(
+    fc.record({ version: fc.nat(2), gapMs: fc.constantFrom(0, 300, SECOND, 4 * SECOND) }),
+    { minLength: 15, maxLength: 25 },
+  );
 
-    let allowed = await countAllowed([large], { count: 10 });
-    for (let second = 0; second <= seconds; second += 1) {
-      allowed += await countAllowed([small, small, large, large, small], {
-        count: 5,
-        from: second * SECOND,
-      });
+  test("a flood that alternates between sizes of a bucket gets no more than the largest", async () => {
+    const property = fc.property(anyBucket, anyBucket, anyFlood, async (first, second, flood) => {
+      const { check } = await openKey(openStore);
+      const versions = [large, policyOf(tokenBucket(first)), policyOf(tokenBucket(second))];
+
+      let now = 0;
+      let allowed = 0;
+      for (const { version, gapMs } of [{ version: 0, gapMs: 0 }, ...flood]) {
+        now += gapMs;
+        while ((await check(now, versions[version]!)).allowed) allowed += 1;
+        assert.ok(allowed <= 10 + now / SECOND, `${allowed} were allowed in ${now} ms`);
+      }
+    });
+    await fc.assert(property, { numRuns: Math.ceil(numRuns / 5) });
+  });
+
+  test("the larger bucket still has its count after a long flood of the smaller one", async () => {
+    const { check, countAllowed } = await openKey(openStore);
+    await check(0, large, 10);
+
+    assert.equal(await countAllowed([small], { count: 30, from: SECOND, every: SECOND }), 30);
+    assert.equal(await countAllowed([large], { count: 10, from: 30 * SECOND }), 0);
+    // Now the smaller bucket is full again, but the larger one is not.
+    assert.equal(await countAllowed([small], { count: 1, from: 31 * SECOND }), 1);
+    assert.equal(await countAllowed([large], { count: 10, from: 37 * SECOND }), 6);
+  });
+
+  test("the larger bucket counts the true cost of a reservation under the smaller one", async () => {
+    for (const used of [1, 4]) {
+      const { check, peek, reserve, settle } = await openKey(openStore);
+      await check(0, large, 10);
+
+      await reserve(5 * SECOND, small, 3);
+      await settle(small, used);
+
+      assert.equal((await peek(5 * SECOND, large, 0)).remaining, 5 - used);
     }
-    assert.ok(allowed <= 10 + 2 * seconds, `${allowed} were allowed`);
   });
 
   test("a detour through a bucket with another id does not erase the count that was put aside", async () => {
@@ -172,13 +207,24 @@ function changingBucketsContract(openStore: OpenStore): void {
     assert.equal(await countAllowed([large], { count: 10 }), 0);
   });
 
-  test("after a bucket has shrunk, its refill starts with a check, and not with a peek", async () => {
-    const { check, peek } = await openKey(openStore);
-    await check(0, large, 10);
+  test("after a bucket has shrunk, the wait that a peek names is true", async () => {
+    for (const used of [5, 7, 10]) {
+      const { check, peek } = await openKey(openStore);
+      await check(0, large, used);
 
-    assert.equal((await peek(0, small, 1)).retryAfterMs, SECOND);
-    assert.equal((await peek(SECOND, small, 1)).retryAfterMs, SECOND);
-    assert.equal((await check(SECOND, small)).retryAfterMs, SECOND);
-    assert.equal((await peek(2 * SECOND, small, 1)).allowed, true);
+      assert.equal((await peek(0, small, 2)).retryAfterMs, 2 * SECOND);
+      assert.equal((await peek(2 * SECOND - 1, small, 2)).retryAfterMs, 1);
+      assert.equal((await peek(2 * SECOND, small, 2)).allowed, true);
+      assert.equal((await check(2 * SECOND, small, 2)).remaining, 0);
+    }
+  });
+
+  test("a bucket that shrinks keeps the used units that fit", async () => {
+    const { check, peek, reserve, settle } = await openKey(openStore);
+    await check(0, large, 2);
+    await reserve(0, large, 8);
+    await settle(large, 1);
+
+    assert.equal((await peek(0, small, 0)).remaining, 5 - 2 - 1);
   });
 }

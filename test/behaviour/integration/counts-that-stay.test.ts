@@ -143,7 +143,8 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
 
   test("permits stay held while their limit is absent, and can be released", async () => {
     const jobs = policyOf([concurrency({ name: "jobs", limit: 5, ttl: "1h" })]);
-    const other = policyOf([concurrency({ name: "other", limit: 5, ttl: "1h" })]);
+    // A single limit in its place would be the same one with a new name.
+    const other = policyOf(["x", "y"].map((name) => concurrency({ name, limit: 5, ttl: "1h" })));
     for (const permit of ["a", "b"]) await run({ kind: "take", parts: [partOf(jobs, 2)], permit });
     await run({ kind: "take", parts: [partOf(other, 1)], permit: "c" });
 

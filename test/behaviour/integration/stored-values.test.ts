@@ -2,7 +2,8 @@
 // and values of version 0.1. Do not record it again. If a value must change, follow docs/design/formats.md.
 //
 // Each test replays the recorded checks of one policy on a real Redis, at their recorded times. After each check, the
-// decision and the stored bytes must equal the recording.
+// decision and the stored bytes must equal the recording. Only the peak of a bucket differs: version 0.1 stored the
+// capacity there, and reads any number that covers the units in use.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -10,7 +11,8 @@ import { calendarWindow, fixedWindow, leakyBucket, slidingWindow, tokenBucket } 
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { afterAll, beforeAll, describe, test } from "vitest";
-import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
+import { isBucket } from "../../../packages/tidegate/src/algorithms/dispatch.ts";
+import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 
 const POLICIES = {
   bucket: [tokenBucket({ capacity: 20, refill: "10/s" })],
@@ -47,6 +49,21 @@ const recordedChecks = readFileSync(
     return { redisKey: key, atUs, cost: Number(cost), expected: { allowed, remaining, hex } };
   });
 
+/** Checks that the peak of a leading bucket covers its units in use, and replaces it with the capacity. */
+function withCapacityAsPeak(value: Buffer, { limits: [limit] }: Policy, nowUs: number): Buffer {
+  if (!isBucket(limit!)) return value;
+
+  const stateAt = value.indexOf("|") + 1;
+  const [fullAt, peakAndRest] = [value.readDoubleLE(stateAt), value.readDoubleLE(stateAt + 8)];
+  const rest = peakAndRest % limit.units;
+  const peak = (peakAndRest - rest) / limit.units;
+  const level = ((fullAt - nowUs) * limit.units + rest) / limit.periodUs;
+  assert.ok(level <= peak && peak <= limit.limit, `a peak of ${peak} at a level of ${level}`);
+
+  value.writeDoubleLE(limit.limit * limit.units + rest, stateAt + 8);
+  return value;
+}
+
 describe("the values of an earlier version", { skip: withoutRedis }, () => {
   let server: RedisServer;
   beforeAll(async () => {
@@ -75,7 +92,7 @@ describe("the values of an earlier version", { skip: withoutRedis }, () => {
         const actual = {
           allowed: `${allowed}`,
           remaining: `${remaining}`,
-          hex: value?.toString("hex"),
+          hex: value ? withCapacityAsPeak(value, policy, nowUs).toString("hex") : undefined,
         };
         assert.deepEqual(actual, expected, atUs);
       }

@@ -2,9 +2,11 @@
 // "count". No change may hand out fresh units that the key has already used, so there are three rules:
 //
 // 1. A limit continues the count of its earlier version. A key has used 80 of 100 a day, and gets 150 a day: it has
-//    70 left. compare-limits.ts decides which limit is an earlier version.
+//    70 left. compare-limits.ts decides which limit is an earlier version. A smaller bucket continues the units that
+//    it could have held at the key's last take.
 // 2. A count that is not replaced becomes "inactive": the key keeps it until it expires. The key gets 50 an hour
-//    instead, which starts at 0. If the daily limit comes back on that day, it has its 80 again.
+//    instead, which starts at 0. If the daily limit comes back on that day, it has its 80 again. A bucket
+//    that has shrunk stays too, and goes on counting (inactive-counts.ts).
 // 3. A key keeps at most 16 inactive counts. Further ones are merged into one upper bound, and a limit that finds no
 //    count of its own starts with that.
 //
@@ -12,7 +14,7 @@
 // Reasons: docs/design/changed-limits.md. Lua twin: lua/changed-limits.lua.
 
 import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
-import { hasSameFamily, hasSameId, keptCounts } from "./compare-limits.ts";
+import { findBucketVersion, hasSameFamily, hasSameId, keptCounts } from "./compare-limits.ts";
 import { type CompiledLimit, isBucket, raise } from "./dispatch.ts";
 import { mergedUnitsAt, withInactive } from "./inactive-counts.ts";
 import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
@@ -28,7 +30,7 @@ import {
 } from "./state/metadata.ts";
 import { mapLimits, type State, stateOfLimit } from "./state/state.ts";
 import { countIdOf } from "./state/stored-rules.ts";
-import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
+import { excessOver, levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 
 /**
  * Converts a key's state from the limits `before` to the limits `after`. The result takes over logs and permits, so do
@@ -54,7 +56,16 @@ export function carryOver(
   const carried = freshState(after, now);
   for (const [index, limit] of after.entries()) {
     const state = stateOfLimit(after, carried, index);
-    const start = chooseStart(limit, earlierCounts[index], unexpired, now);
+    const earlier = earlierCounts[index];
+    // Besides the count of its earlier version, the limit may have inactive ones: from the last time it applied, or
+    // from a bucket that its earlier version was too small for.
+    const candidates = unexpired.filter(
+      (count) =>
+        count === earlier ||
+        belongsTo(count, limit) ||
+        (!active.includes(count) && findBucketVersion(count.limit, after) === index),
+    );
+    const start = chooseStart(limit, earlier, candidates, now);
 
     if (start.kind === "unchanged") {
       moveInto(state, isPeek ? withCopiedEntries(start.count) : start.count);
@@ -78,7 +89,7 @@ type Start = { readonly replaces: readonly LimitCount[] } & (
 function chooseStart(
   limit: CompiledLimit,
   earlier: LimitCount | undefined,
-  unexpired: readonly LimitCount[],
+  candidates: LimitCount[],
   now: number,
 ): Start {
   // The usual case: the numbers need no conversion.
@@ -86,10 +97,7 @@ function chooseStart(
     return { kind: "unchanged", count: earlier, replaces: [earlier] };
   }
 
-  // Besides the count of its earlier version, the limit may have an inactive one from the last time it applied.
-  const candidates = unexpired
-    .filter((count) => count === earlier || belongsTo(count, limit))
-    .sort((a, b) => usedOf(b, now) - usedOf(a, now));
+  candidates.sort((a, b) => fullnessOf(b, now) - fullnessOf(a, now));
   const [fullest] = candidates;
   if (fullest === undefined) return { kind: "no count", replaces: [] };
 
@@ -99,6 +107,12 @@ function chooseStart(
   const [fullestOwn, ...otherOwn] = ownCounts;
   const losesUnits = fullestOwn !== undefined && overflows(fullestOwn, limit, now);
   return { kind: "converted", count: fullest, replaces: losesUnits ? otherOwn : ownCounts };
+}
+
+/** Returns the units in use. Those of a bucket have their fraction, or each tie would give away a part of a unit. */
+function fullnessOf(count: LimitCount, now: number): number {
+  const { limit } = count;
+  return isBucket(limit) ? levelOf(limit, stateOfCount(count, now)) : usedOf(count, now);
 }
 
 /** Splits the state of a key into one count for each limit. They have their own numbers, but share the entries. */
@@ -128,7 +142,9 @@ function belongsTo(count: LimitCount, limit: CompiledLimit): boolean {
  * one, or a change back to the larger bucket would hand out the difference.
  */
 function overflows(count: LimitCount, limit: CompiledLimit, now: number): boolean {
-  return isBucket(limit) && count.limit.rule !== limit.rule && usedOf(count, now) > limit.limit;
+  const old = count.limit;
+  if (!isBucket(old) || old.rule === limit.rule) return false;
+  return excessOver(old, stateOfCount(count, now), limit.limit) > 0;
 }
 
 /** Fills the empty state of a limit with a count, and converts that if it has another format. */
@@ -138,7 +154,9 @@ function continueCount(count: LimitCount, limit: CompiledLimit, state: State): v
   if (old.rule === limit.rule) {
     moveInto(state, withCopiedEntries(count));
   } else if (isBucket(old) && isBucket(limit)) {
-    setLevel(limit, state, levelOf(old, oldState));
+    // The excess does not depend on the time of the conversion, so the bucket refills even if it is only peeked at.
+    const level = levelOf(old, oldState) - excessOver(old, oldState, limit.limit);
+    setLevel(limit, state, Math.max(level, 0));
   } else if (limit.algorithm === "sliding-window") {
     fillSlidingWindow(limit, state, entriesOf(oldState));
   } else if (limit.algorithm === "sliding-log") {

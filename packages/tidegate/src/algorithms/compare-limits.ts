@@ -29,6 +29,11 @@ export function keptCounts(
   });
 }
 
+/** Returns the index of the bucket in `limits` that is another version of the bucket `old`, or -1. */
+export function findBucketVersion(old: CompiledLimit, limits: readonly CompiledLimit[]): number {
+  return isBucket(old) ? keptCounts([old], limits).indexOf(0) : -1;
+}
+
 function identityOf(limit: CompiledLimit): LimitIdentity {
   // The limits of a state all count one unit, so only permits need to be told apart.
   const unit = isPermits(limit) ? "permits" : "";

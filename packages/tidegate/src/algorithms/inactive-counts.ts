@@ -1,15 +1,18 @@
-// Bounds the memory of a key whose limits change often. A "count" is its state under one limit, and is "inactive" once
-// that limit no longer applies. The key keeps such counts in case their limits come back, but only a few of them.
-// Further ones are merged into one upper bound, so that the key can get too few units, but never too many.
+// Maintains the inactive counts of a key. A "count" is its state under one limit, and is "inactive" once that limit no
+// longer applies. The key keeps such counts in case their limits come back, but only a few of them. Further ones are
+// merged into one upper bound, so that the key can get too few units, but never too many. Lua twin: lua/counts.lua.
 
-import { isBucket, isPermits } from "./dispatch.ts";
+import { findBucketVersion } from "./compare-limits.ts";
+import { type CompiledLimit, isBucket, isPermits } from "./dispatch.ts";
 import {
   endOf,
   type KeyMetadata,
   type LimitCount,
   type MergedCount,
+  stateOfCount,
   usedOf,
 } from "./state/metadata.ts";
+import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 
 /** Maximum number of inactive counts of a key. Further ones are merged. */
 const MAX_INACTIVE = 16;
@@ -30,6 +33,44 @@ export function withInactive(
 
   const inactiveUntil = Math.max(merged.until, ...inactive.map(endOf));
   return { ...metadata, inactive, merged, inactiveUntil };
+}
+
+/**
+ * Charges the units that a key has taken under `limits` to the larger buckets that it had before. Otherwise those would
+ * refill meanwhile, and a key that alternates between two sizes would get the refill of both.
+ * @param units below 0 for a refund.
+ */
+export function chargeLargerBuckets(
+  metadata: KeyMetadata,
+  limits: readonly CompiledLimit[],
+  units: number,
+  now: number,
+): KeyMetadata {
+  const isCharged = (count: LimitCount) =>
+    isLargerBucket(count.limit, limits) && endOf(count) > now;
+  if (units === 0 || !metadata.inactive.some(isCharged)) return metadata;
+
+  const counts = metadata.inactive
+    .map((count) => (isCharged(count) ? withUnits(count, units, now) : count))
+    .filter((count) => endOf(count) > now);
+  return withInactive(metadata, counts, now);
+}
+
+function isLargerBucket(old: CompiledLimit, limits: readonly CompiledLimit[]): boolean {
+  const present = limits[findBucketVersion(old, limits)];
+  return present !== undefined && old.limit > present.limit;
+}
+
+/** Returns a copy of a bucket's count with more or fewer units. It takes no debt, since it has allowed none of them. */
+function withUnits(count: LimitCount, units: number, now: number): LimitCount {
+  const { limit } = count;
+  // A leaky bucket takes nothing back.
+  if (!isBucket(limit) || (units < 0 && limit.algorithm === "leaky-bucket")) return count;
+
+  const copy = { ...count, numbers: count.numbers.slice() };
+  const state = stateOfCount(copy, now);
+  setLevel(limit, state, Math.max(levelOf(limit, state) + units, 0));
+  return copy;
 }
 
 /** Returns the count that expires first. Permits come last, because an upper bound cannot stand in for them. */

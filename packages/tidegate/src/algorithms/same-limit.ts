@@ -8,7 +8,8 @@
 //   quota, /1s     quota, /1m          yes: it has the same id
 //   /month, /1d    quota (month), /1d  yes: it only gets or loses its name
 //   /month         /year               yes: it is the only one of its unit
-//   free           pro                 only if `isLenient`: a new name starts a new count
+//   month, /1d     monthly, /1d        yes: one limit of its unit and period went, and one came
+//   month          year                only if `isLenient`: both its name and its period are new
 //   /month, /1d    /year, /1d          only if `isLenient`: no other limit has changed
 //   /month, /1d    /1d                 no: the daily limit was there before
 //   /month         tokens/month        no: it has another unit
@@ -38,6 +39,10 @@ export interface ListChange {
 export function isSameLimit(old: LimitIdentity, next: LimitIdentity, change: ListChange): boolean {
   if (old.id === next.id) return true;
   if (!mayBePair(old, next, change)) return false;
+
+  const isRenamed = hasName(old) && hasName(next);
+  if (isRenamed && !change.isLenient)
+    return old.period === next.period && hasOneReplacement(old, change);
   return differsOnlyInName(old, next) || hasOneCandidate(old.unit, change);
 }
 
@@ -45,10 +50,14 @@ export function isSameLimit(old: LimitIdentity, next: LimitIdentity, change: Lis
 function mayBePair(old: LimitIdentity, next: LimitIdentity, change: ListChange): boolean {
   if (isInBothLists(old, change) || isInBothLists(next, change)) return false;
   if (old.unit !== next.unit) return false;
-  if (old.isOwnRule || next.isOwnRule) return false;
+  return !old.isOwnRule && !next.isOwnRule;
+}
 
-  const isRenamed = hasName(old) && hasName(next);
-  return !isRenamed || change.isLenient === true;
+/** Whether just one limit with this unit and period has gone, and just one has come. */
+function hasOneReplacement({ unit, period }: LimitIdentity, change: ListChange): boolean {
+  const isCandidate = (limit: LimitIdentity) =>
+    limit.unit === unit && limit.period === period && !isInBothLists(limit, change);
+  return [change.before, change.after].every((list) => list.filter(isCandidate).length === 1);
 }
 
 function differsOnlyInName(old: LimitIdentity, next: LimitIdentity): boolean {

@@ -25,10 +25,10 @@ runSteps(
     [bucket(5)],
     [0, 2, true, 0, 0, 5_000],
     [bucket(2)],
-    // Four units are still in use, but the smaller bucket can lack only its two.
-    [1_000, 1, false, 0, 1_000, 2_000],
-    [1_999, 1, false, 0, 1, 1_001],
-    [2_000, 1, true, 0, 0, 2_000],
+    // Five units were in use after the last take, but the smaller bucket could lack only its two.
+    [500, 1, false, 0, 500, 1_500],
+    [999, 1, false, 0, 1, 1_001],
+    [1_000, 1, true, 0, 0, 2_000],
   ],
 );
 

@@ -1,5 +1,5 @@
 // Warns before a change that gives keys a fresh count. A limit continues the count of its earlier version only if the
-// algorithm, the window and the name stay. Otherwise a key that has used up the old limit gets the whole new one.
+// algorithm and the window stay. Otherwise a key that has used up the old limit gets the whole new one.
 
 import type { Limit, OverrideOptions } from "tidegate";
 import { compileLimits, keptCounts, writtenLimits } from "tidegate/internal/options";

@@ -22,10 +22,10 @@ local now = Call.now
 -- The state has three quantities in two numbers, since each stored number costs memory and time:
 --   FULL_AT   the whole microseconds of the instant at which the bucket is full
 --   ticks     the ticks of that instant, from 0 to `rate` - 1
---   ceiling   the most units that can be in use, as of the last take: the capacity, or more in debt
--- At 3/s, a ceiling of 10 and 2 ticks are stored as 10 * 3 + 2.
+--   peak      the units in use after the last take or refund, rounded up. Version 0.1 stored at least the capacity
+-- At 3/s, a peak of 10 and 2 ticks are stored as 10 * 3 + 2.
 local FULL_AT = 1
-local CEILING_AND_TICKS = 2
+local PEAK_AND_TICKS = 2
 TokenBucket.FULL_AT = FULL_AT
 
 -- Products above this are not exact in a double.
@@ -37,30 +37,27 @@ local MAX_FILL_US = 36500 * 86400000000
 -- More units than rounding can add to an estimate of the units in use.
 local ESTIMATE_MARGIN = 3
 
--- More units than the ticks (less than one) and rounding can add to an estimate of the ceiling.
-local CEILING_MARGIN = 2
-
 -- A waiter whose cost takes less than FAST_US may start LEAD_US before its slot, as in leaky-bucket/arithmetic.ts.
 local FAST_US = 100000
 local LEAD_US = 5000
 
--- Only the next four functions know how the ceiling and the ticks are packed.
+-- Only the next three functions know how the peak and the ticks are packed.
 
-local function joinCeilingAndTicks(limit, ceiling, ticks)
-  return ceiling * limit.rate + ticks
+local function joinPeakAndTicks(limit, peak, ticks)
+  return peak * limit.rate + ticks
 end
 
 local function ticksOf(limit, state)
-  return state[CEILING_AND_TICKS] % limit.rate
+  return state[PEAK_AND_TICKS] % limit.rate
 end
 
+local function peakOf(limit, state)
+  return (state[PEAK_AND_TICKS] - ticksOf(limit, state)) / limit.rate
+end
+
+-- Returns the most units that can be in use: the capacity, or more in debt.
 local function ceilingOf(limit, state)
-  return (state[CEILING_AND_TICKS] - ticksOf(limit, state)) / limit.rate
-end
-
--- A rough test, which spares most calls the exact one. It estimates the ceiling without removing the ticks.
-local function isFarBelowCeiling(limit, state, untilFullUs)
-  return untilFullUs < (state[CEILING_AND_TICKS] / limit.rate - CEILING_MARGIN) * limit.unitUs
+  return math.max(peakOf(limit, state), limit.capacity)
 end
 
 -- Returns a time in whole microseconds. Its ticks may be negative, as in the difference of two times.
@@ -114,14 +111,14 @@ end
 -- stepped back. They are then reduced to the ceiling, so that no key is locked out for longer than one refill.
 local function advance(limit, state)
   local untilFullUs = state[FULL_AT] - now
-  if isFarBelowCeiling(limit, state, untilFullUs) or untilFullUs < 0 then
+  if untilFullUs < limit.capacity * limit.unitUs then
     return
   end
 
   local ceiling = ceilingOf(limit, state)
   local maxUs, maxTicks = refillTime(limit, ceiling)
   if isLonger(untilFullUs, ticksOf(limit, state), maxUs, maxTicks) then
-    state[FULL_AT], state[CEILING_AND_TICKS] = now + maxUs, joinCeilingAndTicks(limit, ceiling, maxTicks)
+    state[FULL_AT], state[PEAK_AND_TICKS] = now + maxUs, joinPeakAndTicks(limit, ceiling, maxTicks)
   end
 end
 
@@ -142,16 +139,24 @@ local function wait(limit, state, cost)
   return waitUs > 0 and waitUs or 0
 end
 
+-- Stores the instant at which the bucket is full, with its peak. `maxUsed` keeps an error of rounding from raising that.
+local function writeFullAt(limit, state, fullAt, ticks, maxUsed)
+  local level = ((fullAt - now) * limit.rate + ticks) / limit.periodUs
+  local peak = math.ceil(level)
+  state[FULL_AT] = fullAt
+  state[PEAK_AND_TICKS] = joinPeakAndTicks(limit, peak < maxUsed and peak or maxUsed, ticks)
+end
+
 local function takeFromBucket(limit, state, units)
   if state[FULL_AT] < now then
-    state[FULL_AT], state[CEILING_AND_TICKS] = now, 0
+    state[FULL_AT], state[PEAK_AND_TICKS] = now, 0
   end
 
   -- Ticks that add up to whole microseconds are carried over.
   local allTicks = units * limit.unitTicks + ticksOf(limit, state)
   local ticks = allTicks % limit.rate
-  state[FULL_AT] = state[FULL_AT] + units * limit.unitUs + (allTicks - ticks) / limit.rate
-  state[CEILING_AND_TICKS] = joinCeilingAndTicks(limit, limit.capacity, ticks)
+  local fullAt = state[FULL_AT] + units * limit.unitUs + (allTicks - ticks) / limit.rate
+  writeFullAt(limit, state, fullAt, ticks, limit.capacity)
 end
 
 -- A partly refilled unit counts as in use.
@@ -182,8 +187,7 @@ local function charge(limit, state, units)
   local charged = math.min(units, math.min(2 * limit.capacity, maxUnits(limit)) - used)
   if charged > 0 then
     takeFromBucket(limit, state, charged)
-    local ceiling = math.max(used + charged, limit.capacity)
-    state[CEILING_AND_TICKS] = joinCeilingAndTicks(limit, ceiling, ticksOf(limit, state))
+    writeFullAt(limit, state, state[FULL_AT], ticksOf(limit, state), used + charged)
   end
 end
 
@@ -197,12 +201,12 @@ local function refillBy(limit, state, givenUs, givenTicks)
   end
 
   if fullAt < now then
-    state[FULL_AT], state[CEILING_AND_TICKS] = 0, 0
+    state[FULL_AT], state[PEAK_AND_TICKS] = 0, 0
     -- The extra microsecond covers the old ticks.
     return oldFullAt > now and oldFullAt - now + 1 or 0
   end
 
-  state[FULL_AT], state[CEILING_AND_TICKS] = fullAt, joinCeilingAndTicks(limit, ceilingOf(limit, state), ticks)
+  writeFullAt(limit, state, fullAt, ticks, ceilingOf(limit, state))
   return roundUp(oldFullAt - fullAt, givenTicks)
 end
 
@@ -285,12 +289,17 @@ function TokenBucket.chargeSpan(limit, state, span, takesDebt)
   return taken
 end
 
--- The next two convert a count to another rate or capacity.
+-- The next three convert a count to another rate or capacity.
 
 -- Returns the units in use, with the fraction of a partly refilled one. The state need not be advanced.
 function TokenBucket.levelOf(limit, state)
   local level = ((state[FULL_AT] - now) * limit.rate + ticksOf(limit, state)) / limit.periodUs
   return math.min(level, ceilingOf(limit, state))
+end
+
+-- Returns how many of the units that were in use after the last take do not fit into a bucket of `capacity`.
+function TokenBucket.excessOver(limit, state, capacity)
+  return math.max(peakOf(limit, state) - capacity, 0)
 end
 
 -- Sets the units in use of an empty state, up to the capacity.

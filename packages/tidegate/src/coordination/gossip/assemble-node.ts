@@ -74,6 +74,7 @@ export function assembleNode(options: GossipingOptions): GossipNode {
     // `save` takes the writer of future lines, and returns the lines that were saved earlier.
     const earlierLines = options.save(saved);
     saved.load(earlierLines);
+    stateTransfer.recordLoad();
   }
 
   const joining = new Joining(context, {

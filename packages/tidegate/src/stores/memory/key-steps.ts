@@ -97,6 +97,7 @@ export class KeySteps {
 
   #chargeAt(location: KeyLocation, { policy, key }: Part, units: number, now: number): void {
     chargeTo(policy.limits, stateAt(location, now), units);
+    location.table.chargeInactive(location.slot, units, now);
     location.table.recountBytes(location.slot);
     this.space.trim(policy, [{ location }], now);
     this.reportCharge(policy, key, units);
@@ -118,6 +119,9 @@ export class KeySteps {
     const usedBefore = observer?.usedOf(policy, state) ?? 0;
     giveBack(policy.limits, state, returned, ledger?.refunds);
     observer?.onCharge(policy, key, observer.usedOf(policy, state) - usedBefore);
+
+    const location = this.space.findAsStored(policy, key);
+    location?.table.chargeInactive(location.slot, -returned.units, now);
 
     // giveBack() may have added to the ledger's refunds, and so changed its size.
     if (ledger !== undefined) this.ledgers.update(ledger, now);

@@ -200,6 +200,7 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   answer.receipt = spans
     ? takeSpansFrom(policy.limits, state, { cost, spans }, refunds)
     : takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
+  location.table.chargeInactive(location.slot, cost, now);
 
   const isReservation = record?.holds && cost > 0 && !hasOnlyPermits(policy);
   if (isReservation) {

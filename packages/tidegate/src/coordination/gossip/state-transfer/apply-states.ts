@@ -3,10 +3,12 @@
 
 import { shiftCalendarWindow } from "../../../algorithms/calendar-window/arithmetic.ts";
 import { followClock } from "../../../algorithms/clock-step.ts";
+import { sameRules } from "../../../algorithms/compare-limits.ts";
 import { type CompiledLimit, windowEnd, windowStart } from "../../../algorithms/dispatch.ts";
 import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { moveCount, startOfCount } from "../../../algorithms/window-count.ts";
 import { isWindow } from "../counts/availability.ts";
+import { CountedKey } from "../counts/counted-key.ts";
 import { type KeyCount, raiseTo, stateOfCount } from "../counts/key-counts.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import { emptyCount } from "../wire/count-format.ts";
@@ -52,12 +54,29 @@ export function applyStates(
     if (options.replaces || ourCount === undefined) {
       store.counts.set(policy, key, corrected, now);
     } else {
-      const difference = raiseTo(ourCount.limits, stateOfCount(ourCount, now), corrected);
+      const target = prepareToMerge(context, state, { ours: ourCount, theirs: corrected });
+      const difference = raiseTo(target.limits, stateOfCount(target, now), corrected);
       differences.hasHigher ||= difference > 0;
       differences.hasLower ||= difference < 0;
     }
   }
   return differences;
+}
+
+/**
+ * Returns the count to raise. Ours may still be stored under earlier limits. If theirs has other ones, we first convert
+ * ours to the key's present limits, or we would raise a count that no longer applies.
+ */
+function prepareToMerge(
+  { store, policyOf }: NodeContext,
+  { policy, key }: KeyState,
+  { ours, theirs }: { readonly ours: KeyCount; readonly theirs: KeyCount },
+): KeyCount {
+  if (sameRules(ours.limits, theirs.limits)) return ours;
+
+  const present = policyOf(new CountedKey(policy, key));
+  const state = present && store.stateOf(present, { name: key, slot: 0 });
+  return present && state ? { limits: present.limits, numbers: state.numbers, at: state.at } : ours;
 }
 
 /** Converts a count to a clock that is `aheadUs` ahead. A window becomes the one that began nearest its start. */

@@ -19,8 +19,12 @@ export const MAX_BUSY_US = 30_000_000;
 /** A slow peer gets this many round trips for a page. Otherwise each page would arrive after the timeout. */
 const TIMEOUT_ROUND_TRIPS = 4;
 
+/** For a new limit, the source's states only raise ours, because the source may not have that limit either. */
+export type TransferPurpose = "gap" | "new limit";
+
 export interface PageClientOptions {
   readonly replica: Replica;
+  readonly purpose: TransferPurpose;
   /** The source's last message before it lists its keys. */
   readonly firstAck: ReceivedMessage;
   /** Tells this transfer from earlier ones with the same source. */
@@ -32,6 +36,7 @@ export interface PageClientOptions {
 export class PageClient {
   /** How often this node had found counts missing (a "gap") when the transfer began. A later gap needs another. */
   readonly gapCount: number;
+  readonly purpose: TransferPurpose;
   readonly #context: NodeContext;
   readonly #replica: Replica;
   readonly #firstAck: ReceivedMessage;
@@ -45,13 +50,14 @@ export class PageClient {
   #deadline: number;
 
   constructor(context: NodeContext, options: PageClientOptions, now: number) {
-    const { replica, firstAck, listingId, ourKeys } = options;
+    const { replica, purpose, firstAck, listingId, ourKeys } = options;
     this.gapCount = replica.catchUp.gapCount;
+    this.purpose = purpose;
     this.#context = context;
     this.#replica = replica;
     this.#firstAck = firstAck;
     this.#unsentKeys = groupByPolicy(ourKeys);
-    this.#isExact = firstAck.header.hasAllCounts;
+    this.#isExact = purpose === "gap" && firstAck.header.hasAllCounts;
     this.#nextPage = { listing: listingId, from: FIRST_PAGE };
     this.#nextRequestAt = now;
     this.#deadline = now + this.#timeoutUs(firstAck);

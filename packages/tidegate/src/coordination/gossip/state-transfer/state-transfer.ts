@@ -9,6 +9,9 @@
 //   compact. Each key gets the highest of its counts.
 //
 // Gaps are counted, in `catchUp.gapCount`. Either way closes only the gaps that were found before it began.
+//
+// A node also merges all peers if it gets a new limit (limit-watch.ts). That is no gap: the node has missed no write,
+// so its peers may still copy its store, and its calls do not wait.
 
 import type { Warning } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
@@ -17,8 +20,9 @@ import type { ReceivedMessage, Replica } from "../replication/replica.ts";
 import { NO_NEXT_PAGE } from "../wire/layout.ts";
 import type { PageCursor } from "../wire/message.ts";
 import type { KeyStates } from "./key-states.ts";
+import { LimitWatch } from "./limit-watch.ts";
 import { MergeProgress } from "./merge-progress.ts";
-import { MAX_BUSY_US, PageClient } from "./page-client.ts";
+import { MAX_BUSY_US, PageClient, type TransferPurpose } from "./page-client.ts";
 import { coversOurWrites, shouldSwitchSource } from "./source-rules.ts";
 
 export interface StateTransferOptions {
@@ -40,6 +44,9 @@ export class StateTransfer {
   readonly #context: NodeContext;
   readonly #options: StateTransferOptions;
   readonly #merge = new MergeProgress();
+  readonly #limits: LimitWatch;
+  /** The addresses of the peers that were not merged since this node got a new limit. */
+  #unmergedForLimit: string[] = [];
   /** At most one transfer runs at a time. */
   #transfer: PageClient | undefined;
   #lastListingId = 0;
@@ -51,6 +58,12 @@ export class StateTransfer {
   constructor(context: NodeContext, options: StateTransferOptions) {
     this.#context = context;
     this.#options = options;
+    this.#limits = new LimitWatch(context);
+  }
+
+  /** Call it when a saved file has filled the store. */
+  recordLoad(): void {
+    this.#limits.recordCopy();
   }
 
   get isRunning(): boolean {
@@ -73,6 +86,10 @@ export class StateTransfer {
 
   /** Call it in each round of gossip. Returns the addresses of possible sources. Send a request to one of them. */
   startRound(now: number): string[] {
+    if (this.#limits.findNewLimit()) {
+      this.#unmergedForLimit = [...this.#options.peers.addresses()];
+      if (this.#transfer?.purpose === "new limit") this.#transfer = undefined;
+    }
     if (this.#transfer?.hasTimedOut(now)) {
       this.#transfer = undefined;
     }
@@ -94,7 +111,12 @@ export class StateTransfer {
     const { replica, peers } = this.#options;
     const { catchUp } = replica;
     catchUp.recheckUnknownPolicies((policy) => this.#context.basePolicyOf(policy) !== undefined);
-    if (!catchUp.lacksCounts) return [];
+    if (!catchUp.lacksCounts) {
+      this.#unmergedForLimit = this.#unmergedForLimit.filter((address) =>
+        peers.addresses().includes(address),
+      );
+      return this.#unmergedForLimit;
+    }
 
     const unmerged = peers.addresses().filter((address) => !this.hasMerged(address));
     const hasMergedAllSinceLastGap =
@@ -119,7 +141,10 @@ export class StateTransfer {
   receive(ack: ReceivedMessage, now: number): boolean {
     const { header } = ack;
     const { catchUp } = this.#options.replica;
-    if (!catchUp.lacksCounts) return false;
+    if (!catchUp.lacksCounts) return this.#receiveWithoutGap(ack, now);
+
+    // A gap comes first. The merge for a new limit goes on afterwards.
+    if (this.#transfer?.purpose === "new limit") this.#transfer = undefined;
 
     // For a while, even an answer without a page counts as progress, because the peer may be serving other nodes.
     this.#firstAnswerInGapAt = Math.min(this.#firstAnswerInGapAt, now);
@@ -136,7 +161,22 @@ export class StateTransfer {
     this.#merge.restartIfOutdated(catchUp.gapCount);
     if (!this.#shouldCopyFrom(ack, now)) return false;
 
-    this.#startTransfer(ack, now);
+    this.#startTransfer(ack, "gap", now);
+    return true;
+  }
+
+  #receiveWithoutGap(ack: ReceivedMessage, now: number): boolean {
+    const { header, versions } = ack;
+    const transfer = this.#transfer;
+    if (transfer !== undefined) {
+      const isSource = transfer.source.instance === header.instance;
+      return isSource && this.#continueTransfer(transfer, ack, now);
+    }
+
+    const isWanted = this.#unmergedForLimit.includes(header.address);
+    if (!isWanted || !coversOurWrites(this.#options.replica, versions)) return false;
+
+    this.#startTransfer(ack, "new limit", now);
     return true;
   }
 
@@ -157,11 +197,11 @@ export class StateTransfer {
     return coversOurWrites(replica, versions);
   }
 
-  #startTransfer(ack: ReceivedMessage, now: number): void {
+  #startTransfer(ack: ReceivedMessage, purpose: TransferPurpose, now: number): void {
     const { replica, states } = this.#options;
     this.#lastListingId += 1;
     const ourKeys = states.listSharedWith(ack.header.region);
-    const options = { replica, firstAck: ack, listingId: this.#lastListingId, ourKeys };
+    const options = { replica, purpose, firstAck: ack, listingId: this.#lastListingId, ourKeys };
     this.#transfer = new PageClient(this.#context, options, now);
   }
 
@@ -171,12 +211,15 @@ export class StateTransfer {
     if (page === undefined || !coversOurWrites(this.#options.replica, ack.versions)) return false;
 
     const differences = transfer.applyPage(page, ack, now);
-    this.#merge.recordPage(differences);
+    if (transfer.purpose === "gap") this.#merge.recordPage(differences);
     this.#pagesApplied += 1;
     if (page.next !== NO_NEXT_PAGE) return true;
 
     this.#transfer = undefined;
-    if (transfer.isExact) {
+    if (transfer.purpose === "new limit") {
+      const merged = transfer.source.address;
+      this.#unmergedForLimit = this.#unmergedForLimit.filter((address) => address !== merged);
+    } else if (transfer.isExact) {
       this.#finishExactTransfer(transfer);
     } else {
       this.#merge.recordTransfer(transfer);
@@ -186,6 +229,7 @@ export class StateTransfer {
 
   #finishExactTransfer(transfer: PageClient): void {
     transfer.clearUnsentKeys();
+    this.#limits.recordCopy();
     this.#hasHadExactTransfer = true;
 
     const hasNewGap = transfer.gapCount !== this.#options.replica.catchUp.gapCount;

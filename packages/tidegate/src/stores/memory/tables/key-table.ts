@@ -13,6 +13,7 @@ import { type ClockStep, followClock } from "../../../algorithms/clock-step.ts";
 import { sameLimits, sameRules } from "../../../algorithms/compare-limits.ts";
 import { longestReset, peek } from "../../../algorithms/decide.ts";
 import { type CompiledLimit, isLimited } from "../../../algorithms/dispatch.ts";
+import { chargeLargerBuckets } from "../../../algorithms/inactive-counts.ts";
 import {
   advanceMetadata,
   followClockMetadata,
@@ -295,6 +296,14 @@ export class KeyTable {
     if (choice !== metadata.choice && !this.isShared(slot)) {
       this.#setMetadata(slot, { ...metadata, choice });
     }
+  }
+
+  /** Call it with the units that a key has taken, or below 0 with those that it has given back. */
+  chargeInactive(slot: number, units: number, now: number): void {
+    const metadata = this.#extras.metadata?.[slot];
+    if (metadata === undefined || metadata.inactive.length === 0) return;
+
+    this.#setMetadata(slot, chargeLargerBuckets(metadata, this.limitsOf(slot), units, now));
   }
 
   /** Updates the memory usage after a caller has changed the key's log or permits through its state. */

@@ -10,7 +10,8 @@
 --   - It becomes 50 an hour, which is another family. It starts with 0, and the count of 80 becomes inactive. If the
 --     daily limit comes back, it continues that count.
 --   - It gets a name. It starts with 80, and a copy stays inactive under the old id.
---   - It was a bucket, and shrinks to 50. It starts with 50, and a copy with all 80 stays inactive.
+--   - It was a bucket, and shrinks to 50. It starts with 50, and a copy with all 80 stays inactive. That copy
+--     is also charged with the key's further units.
 --
 -- carryOver() does this for each new limit:
 --   1. Find the counts that it may continue: its predecessor from just before the change, and inactive ones.
@@ -40,19 +41,21 @@ end
 
 -- Whether a new bucket is too small for a count. If that count did not stay, each undo would hand out the difference.
 local function overflows(count, limit)
-  return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and Counts.usedOf(count) > limit.capacity
+  return limit.kind == 'bucket'
+    and count.limit.rule ~= limit.rule
+    and TokenBucket.excessOver(count.limit, count.state, limit.capacity) > 0
 end
 
 local function wasLeftBy(count, limit)
   return count.limit.id == limit.id and SameLimit.hasSameFamily(count.limit, limit)
 end
 
--- Returns the counts in use that a changed limit may continue: its `predecessor`, if it has one, and
--- those that it has left under its present id.
+-- Returns the counts in use that a changed limit may continue: its `predecessor`, if it has one, those that it
+-- has left under its present id, and that of a bucket that its predecessor was too small for.
 local function findCandidates(counts, predecessor, limit)
   local candidates = {}
   for _, count in ipairs(counts) do
-    local belongsToLimit = count == predecessor or wasLeftBy(count, limit)
+    local belongsToLimit = count == predecessor or wasLeftBy(count, limit) or count.presentBucket == limit
     if belongsToLimit and isInUse(count) then
       candidates[#candidates + 1] = count
     end
@@ -60,10 +63,15 @@ local function findCandidates(counts, predecessor, limit)
   return candidates
 end
 
+-- Returns the units in use. Those of a bucket have their fraction, or each tie would give away a part of a unit.
+local function fullnessOf(count)
+  return count.limit.kind == 'bucket' and TokenBucket.levelOf(count.limit, count.state) or Counts.usedOf(count)
+end
+
 local function fullestOf(counts)
   local fullest = counts[1]
   for index = 2, #counts do
-    if Counts.usedOf(counts[index]) > Counts.usedOf(fullest) then
+    if fullnessOf(counts[index]) > fullnessOf(fullest) then
       fullest = counts[index]
     end
   end
@@ -106,7 +114,9 @@ local function continueCount(count, limit)
 
   local state = Numbers.zeros(limit.algorithm.width)
   if limit.kind == 'bucket' then
-    TokenBucket.setLevel(limit, state, TokenBucket.levelOf(oldLimit, oldState))
+    -- The excess does not depend on the time of the conversion, so the bucket refills even if it is only peeked at.
+    local level = TokenBucket.levelOf(oldLimit, oldState) - TokenBucket.excessOver(oldLimit, oldState, limit.capacity)
+    TokenBucket.setLevel(limit, state, math.max(level, 0))
   elseif limit.kind == 'sliding-window' then
     SlidingWindow.fill(limit, state, SlidingLog.entriesOf(oldLimit, oldState))
   elseif limit.kind == 'sliding-log' then
@@ -150,6 +160,7 @@ function ChangedLimits.carryOver(key, rulesAt)
   local predecessors = SameLimit.keptCounts(counts, key.limits)
   local oldInactive, merged = Metadata.loadInactive(key)
   for _, count in ipairs(oldInactive) do
+    count.presentBucket = SameLimit.findBucketVersion(count, key.limits)
     counts[#counts + 1] = count
   end
 
@@ -170,6 +181,44 @@ function ChangedLimits.carryOver(key, rulesAt)
   local inactive = findInactive(counts, isObsolete)
   Counts.setInactive(key.metadata, inactive)
   return states, ledgerAt
+end
+
+local function isLargerBucket(count, limits)
+  local present = SameLimit.findBucketVersion(count, limits)
+  return present and count.limit.capacity > present.capacity
+end
+
+-- The bucket takes no debt, since it has allowed none of the units. A leaky bucket takes nothing back.
+local function addUnits(count, units)
+  local limit = count.limit
+  if units > 0 or limit.isTokenBucket then
+    local level = TokenBucket.levelOf(limit, count.state) + units
+    count.state = Numbers.zeros(limit.algorithm.width)
+    TokenBucket.setLevel(limit, count.state, math.max(level, 0))
+  end
+end
+
+-- Charges the units that a key has taken to the larger buckets that it had before. Otherwise those would refill
+-- meanwhile, and a key that alternates between two sizes would get the refill of both. A refund has `units` below 0.
+-- Twin of algorithms/inactive-counts.ts.
+function ChangedLimits.chargeLargerBuckets(key, units)
+  -- Most keys have no inactive bucket, and need not decode their counts.
+  local metadata = key.metadata
+  if units == 0 or not (metadata.inactive or string.find(metadata.inactiveText, '[tl]b,')) then
+    return
+  end
+
+  Rules.nameLimits(key.policy)
+  local counts, isAnyCharged = Metadata.loadInactive(key), false
+  for _, count in ipairs(counts) do
+    if isLargerBucket(count, key.limits) and isInUse(count) then
+      addUnits(count, units)
+      isAnyCharged = true
+    end
+  end
+  if isAnyCharged then
+    Counts.setInactive(metadata, findInactive(counts, {}))
+  end
 end
 
 return ChangedLimits

@@ -3,6 +3,7 @@
 -- keys.lua describes the table of a key, and algorithms.lua the operations on one limit. A soft limit counts like any
 -- other, but never denies.
 
+local ChangedLimits = require('changed-limits')
 local Metadata = require('metadata')
 local TokenBucket = require('token-bucket/arithmetic')
 
@@ -55,6 +56,13 @@ local function unitsToTake(limit, state, units)
   return math.min(units, math.max(left, 0))
 end
 
+-- Call it with the units that a key has taken, or below 0 with those that it has given back.
+function KeyState.chargeInactive(key, units)
+  if key.metadata.inactiveUntil > 0 then
+    ChangedLimits.chargeLargerBuckets(key, units)
+  end
+end
+
 -- Takes a cost from all limits, after a peek that allowed it. Concurrency limits give units only to a `permit` id.
 -- `unitsByLimit` is optional, and receives the units that each limit gave.
 function KeyState.take(key, cost, permit, unitsByLimit)
@@ -73,6 +81,7 @@ function KeyState.take(key, cost, permit, unitsByLimit)
       unitsByLimit[index] = units
     end
   end
+  KeyState.chargeInactive(key, cost)
 
   local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
   if hasTakenUnits and key.metadata ~= key.policy.metadata then
@@ -87,6 +96,7 @@ function KeyState.charge(key, units)
     limit.algorithm.advance(limit, state)
     limit.algorithm.charge(limit, state, unitsToTake(limit, state, units))
   end
+  KeyState.chargeInactive(key, units)
 end
 
 -- Returns the instant from which all limits of a key are as if never used, or any past one.

@@ -5,6 +5,7 @@
 -- are not given again. keys.lua describes the table of a key, whose ledger remembers its resets and refunds.
 
 local Call = require('call')
+local KeyState = require('key-state')
 local Ledger = require('ledger')
 local Numbers = require('numbers')
 local Refunds = require('refunds')
@@ -72,6 +73,7 @@ function ReturnUnits.toKey(key, units, receipt, isRollback)
       limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback)
     end
   end
+  KeyState.chargeInactive(key, -units)
   return true
 end
 

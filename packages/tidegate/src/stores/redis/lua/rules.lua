@@ -73,6 +73,9 @@ local function createKnownLimit(rule)
 
   local limit = algorithm.create(0, unpack(arguments))
   limit.algorithm = algorithm
+  if limit.kind == 'bucket' then
+    limit.capacity, limit.isTokenBucket = tonumber(string.match(rule, '%d+$')), code == 'tb'
+  end
   return limit
 end
 
@@ -87,8 +90,8 @@ local function createUnknownLimit(rule)
   return { algorithm = { width = tonumber(width), mark = 1 } }
 end
 
--- Returns the limit of a text, with a capacity of 0. Returns nil for any other string: the values of other programs
--- must not be misread.
+-- Returns the limit of a text. Only the rule of a bucket has a capacity; that of other limits is 0. Returns nil for any
+-- other string: the values of other programs must not be misread.
 function Rules.parseLimit(text)
   local rule = string.match(text, '[^=~]*$')
   local limit = createKnownLimit(rule) or createUnknownLimit(rule)

@@ -5,7 +5,7 @@
 --   quota, /1s    quota, /1m           yes: it has the same id
 --   /month, /1d   quota (month), /1d   yes: it only gets or loses its name
 --   /month        /year                yes: it is the only one of its unit
---   free          pro                  no: a new name starts a new count
+--   month, /1d    monthly, /1d         yes: one limit of its unit and period went, and one came
 --   /month, /1d   /1d                  no: the daily limit was there before
 --
 -- Even the same limit keeps its count only within its family: the count of a month means nothing for a year.
@@ -45,10 +45,11 @@ local function hasName(limit)
   return not string.find(limit.id, '/', 1, true)
 end
 
--- Returns how often each id and each unit occurs, in the old and the new limits together.
+-- Returns the old and the new limits together, and how often each id and each unit occurs in them.
 local function countUses(oldCounts, limits)
-  local byId, byUnit = {}, { permits = 0, units = 0 }
+  local all, byId, byUnit = {}, {}, { permits = 0, units = 0 }
   local function addUse(limit)
+    all[#all + 1] = limit
     byId[limit.id] = (byId[limit.id] or 0) + 1
     byUnit[unitOf(limit)] = byUnit[unitOf(limit)] + 1
   end
@@ -59,12 +60,23 @@ local function countUses(oldCounts, limits)
   for _, limit in ipairs(limits) do
     addUse(limit)
   end
-  return { byId = byId, byUnit = byUnit }
+  return { limits = all, byId = byId, byUnit = byUnit }
 end
 
 -- An id occurs at most once on each side of the change, so a second use is on the other side.
 local function isIdOnBothSides(limit, uses)
   return uses.byId[limit.id] > 1
+end
+
+-- Whether no other limit with the pace of `new` has gone or come.
+local function areAloneInPace(new, uses)
+  local changed = 0
+  for _, limit in ipairs(uses.limits) do
+    if not isIdOnBothSides(limit, uses) and SameLimit.hasSamePace(limit, new) then
+      changed = changed + 1
+    end
+  end
+  return changed == 2 -- `old` and `new` themselves
 end
 
 local function isSameLimit(old, new, uses)
@@ -77,7 +89,7 @@ local function isSameLimit(old, new, uses)
     return false
   end
   if hasName(old) and hasName(new) then
-    return false
+    return SameLimit.hasSamePace(old, new) and areAloneInPace(new, uses)
   end
 
   local onlyNameDiffers = (hasName(old) or hasName(new)) and SameLimit.hasSamePace(old, new)
@@ -104,6 +116,17 @@ function SameLimit.keptCounts(oldCounts, limits)
     end
   end
   return kept
+end
+
+-- Returns the bucket among `limits` that is another version of the bucket of a count; nil if there is none.
+function SameLimit.findBucketVersion(count, limits)
+  local kept = count.limit.kind == 'bucket' and SameLimit.keptCounts({ count }, limits) or {}
+  for index, limit in ipairs(limits) do
+    if kept[index] then
+      return limit
+    end
+  end
+  return nil
 end
 
 return SameLimit

@@ -84,6 +84,7 @@ local function takePart(key, cost, delay, options, spans)
   local details = (waits or refunds or spans) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
   if spans then
     Spans.charge(key, spans, details.units)
+    KeyState.chargeInactive(key, cost)
   else
     KeyState.take(key, cost, permit, details and details.units)
   end

@@ -109,7 +109,8 @@ test("a node that lists other limits, in another order, counts the units of its 
 test("after a bucket is lowered, no node waits for more than one refill", async () => {
   const bucket = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "1/s" })] });
   const cluster = await createCluster(bucket(1_000));
-  assert.ok((await takeAll(cluster, 0, "k")) >= 1_000);
+  assert.equal(await cluster.ask(0, "api", "k", 1_000), 1_000);
+  await cluster.pass(500);
 
   setOnAllNodes(cluster, bucket(10));
   for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 1), 0);
