@@ -79,8 +79,8 @@ for position = 1, #values do
                 end
                 repeat
                   local untilFullUs = state_1 - now
-                  if untilFullUs < (state_2 / rate - 2) * unitUs or untilFullUs < 0 then break end
-                  local ceiling = (state_2 - state_2 % rate) / rate
+                  if untilFullUs < capacity * unitUs then break end
+                  local ceiling = math.max((state_2 - state_2 % rate) / rate, capacity)
                   local allTicks = ceiling * unitTicks
                   local ticks = allTicks % rate
                   local maxUs = ceiling * unitUs + (allTicks - ticks) / rate
@@ -110,8 +110,13 @@ for position = 1, #values do
                     if state_1 < now then state_1, state_2 = now, 0 end
                     local allTicks = cost2 * unitTicks + state_2 % rate
                     local ticks = allTicks % rate
-                    state_1 = state_1 + cost2 * unitUs + (allTicks - ticks) / rate
-                    state_2 = capacity * rate + ticks
+                    local fullAt = state_1 + cost2 * unitUs + (allTicks - ticks) / rate
+                    do
+                      local level = ((fullAt - now) * rate + ticks) / periodUs
+                      local peak = math.ceil(level)
+                      state_1 = fullAt
+                      state_2 = (peak < capacity and peak or capacity) * rate + ticks
+                    end
                   end
                 end
                 local newEnd = state_2 % rate > 0 and state_1 + 1 or state_1
@@ -714,8 +719,8 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           end
           repeat
             local untilFullUs = state_1 - now
-            if untilFullUs < (state_2 / rate - 2) * unitUs or untilFullUs < 0 then break end
-            local ceiling = (state_2 - state_2 % rate) / rate
+            if untilFullUs < capacity * unitUs then break end
+            local ceiling = math.max((state_2 - state_2 % rate) / rate, capacity)
             local allTicks = ceiling * unitTicks
             local ticks = allTicks % rate
             local maxUs = ceiling * unitUs + (allTicks - ticks) / rate
@@ -745,8 +750,13 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               if state_1 < now then state_1, state_2 = now, 0 end
               local allTicks = part_cost * unitTicks + state_2 % rate
               local ticks = allTicks % rate
-              state_1 = state_1 + part_cost * unitUs + (allTicks - ticks) / rate
-              state_2 = capacity * rate + ticks
+              local fullAt = state_1 + part_cost * unitUs + (allTicks - ticks) / rate
+              do
+                local level = ((fullAt - now) * rate + ticks) / periodUs
+                local peak = math.ceil(level)
+                state_1 = fullAt
+                state_2 = (peak < capacity and peak or capacity) * rate + ticks
+              end
             end
           end
           local newEnd = state_2 % rate > 0 and state_1 + 1 or state_1
@@ -1372,12 +1382,12 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 102 then
-      if n <= 58 then
-        if n <= 36 then
-          if n <= 25 then
+    if n <= 108 then
+      if n <= 61 then
+        if n <= 38 then
+          if n <= 26 then
             if n <= 19 then
               if n <= 10 then
                 if n <= 8 then
@@ -1388,7 +1398,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[151](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasSpans = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[161](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasSpans = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1440,9 +1450,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[135](position, cost) -- checkOnce
+                              F[144](position, cost) -- checkOnce
                             end
-                          elseif costs then F[135](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[144](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1455,28 +1465,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[116] -- Settle.run
+                          run = F[122] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[187] -- TakeOrCharge.run
+                          run = F[199] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
-                          run = F[93] -- Extend.run
+                          run = F[98] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[147] -- Give.run
+                          run = F[157] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[171] -- ResetKey.run
+                          run = F[181] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[136] -- blockKey
+                          run = F[145] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[189] -- Usage.run
+                          run = F[201] -- Usage.run
                           break
                         end
-                        run = F[137] -- peekKeys
+                        run = F[146] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1493,9 +1503,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[149](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[159](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[150](levelsBefore, F[149](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[160](levelsBefore, F[159](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1505,7 +1515,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[155](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[165](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1514,7 +1524,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[169](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[179](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1616,20 +1626,20 @@ if nextKey or list and list[commandAt] then
                         key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                         isRead = true
                       until true
-                      if isRead or F[97](key) then return key end -- readUnusualValue
+                      if isRead or F[102](key) then return key end -- readUnusualValue
                       hasSkippedCount = true
                     end
                     key.states, key.metadata = { nil }, NONE
                     for index = 1, #key.limits do
                       local limit = key.limits[index]
-                      key.states[index] = F[90](limit) -- Algorithms.newState
-                      if limit.entries and not isPeek then F[92](limit.entries) end -- Entries.delete
+                      key.states[index] = F[95](limit) -- Algorithms.newState
+                      if limit.entries and not isPeek then F[97](limit.entries) end -- Entries.delete
                     end
                     return key
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[101](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[107](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1645,7 +1655,7 @@ if nextKey or list and list[commandAt] then
                       local algorithm = limit.algorithm
                       algorithm.advance(limit, state)
                       local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[83](limit, state, cost)) end -- TokenBucket.waitForSlot
+                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[85](limit, state, cost)) end -- TokenBucket.waitForSlot
                       if waitUs > 0 then
                         waits = waits or {}
                         waits[index] = waitUs
@@ -1657,12 +1667,12 @@ if nextKey or list and list[commandAt] then
                   end
                   F[6] = function(key, flags, details) -- PartAnswer.push
                     local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[95](key) or 0 -- Holds.heldUnits
+                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[100](key) or 0 -- Holds.heldUnits
                     if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                     length = length + 1
                     items[length] = flags
                     for index = 1, #key.states do
-                      local state = F[100](key, index) -- KeyState.summarize
+                      local state = F[106](key, index) -- KeyState.summarize
                       for number = 1, #state do
                         do
                           local item = state[number]
@@ -1688,8 +1698,8 @@ if nextKey or list and list[commandAt] then
                       end
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
-                        local mark = units and F[100](key, index)[limit.algorithm.mark] or 0 -- KeyState.summarize
-                        if details.refunds and limit.isTokenBucket then mark = F[165](details.refunds[index], mark) end -- Refunds.issueMark
+                        local mark = units and F[106](key, index)[limit.algorithm.mark] or 0 -- KeyState.summarize
+                        if details.refunds and limit.isTokenBucket then mark = F[175](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1759,28 +1769,28 @@ if nextKey or list and list[commandAt] then
                         options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[110](position, ttlUs, request, hash), isReservation, waiter and F[158](waiter), served, tombstoneAt and values[tombstoneAt] and F[118](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[116](position, ttlUs, request, hash), isReservation, waiter and F[168](waiter), served, tombstoneAt and values[tombstoneAt] and F[124](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
                     if options_tombstone == 'cancelled' then
-                      F[124](3, now + 1000) -- pushRetryStatus
-                      F[122](parts) -- Answers.pushPeeks
+                      F[130](3, now + 1000) -- pushRetryStatus
+                      F[128](parts) -- Answers.pushPeeks
                       return
                     elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[126](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[132](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[127](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[133](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[121](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[127](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[159](queue) -- readOldest
+                        local oldest = F[169](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1823,12 +1833,13 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[117](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[123](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
-                              if key.policy.hasCounts then F[157](key) end -- Metadata.storeChoice
+                              if key.policy.hasCounts then F[167](key) end -- Metadata.storeChoice
                             end
+                            F[104](key, cost) -- KeyState.chargeInactive
                           else
                             F[10](key, cost, permit, details and details.units) -- KeyState.take
                           end
@@ -1869,7 +1880,7 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[160](options_waiter, index) -- OldestWaiters.isBehind
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[170](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1882,7 +1893,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[110](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[116](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1893,12 +1904,13 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #limits do
                       local limit, state = limits[index], states[index]
                       local units, take = cost, limit.algorithm.take
-                      if limit.isSoft then units, take = F[98](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                      if limit.isSoft then units, take = F[103](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                       if units > 0 then take(limit, state, units, permit) end
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
+                    F[104](key, cost) -- KeyState.chargeInactive
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[157](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[167](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1910,7 +1922,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[113](reference.position, head .. encodedParts, ttlUs) -- Records.store
+                  F[119](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1954,7 +1966,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[168](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[178](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1973,8 +1985,8 @@ if nextKey or list and list[commandAt] then
                     return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
                   end, advance = function(limit, state)
                     local untilFullUs = state[1] - now
-                    if untilFullUs < (state[2] / limit.rate - 2) * limit.unitUs or untilFullUs < 0 then return end
-                    local ceiling = (state[2] - state[2] % limit.rate) / limit.rate
+                    if untilFullUs < limit.capacity * limit.unitUs then return end
+                    local ceiling = F[81](limit, state) -- ceilingOf
                     local allTicks = ceiling * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local maxUs = ceiling * limit.unitUs + (allTicks - ticks) / limit.rate
@@ -1988,9 +2000,9 @@ if nextKey or list and list[commandAt] then
                     local spareUs = spare * limit.unitUs + (allTicks - ticks) / limit.rate
                     local waitUs = state[2] % limit.rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                     return waitUs > 0 and waitUs or 0
-                  end, take = F[18], charge = F[82], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
+                  end, take = F[18], charge = F[84], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
                     if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.unitUs > 0) then return 0 end
-                    local given = units <= limit.capacity and units or math.min(units, F[81](limit)) -- maxUnits
+                    local given = units <= limit.capacity and units or math.min(units, F[82](limit)) -- maxUnits
                     local allTicks = given * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local givenUs, givenTicks = given * limit.unitUs + (allTicks - ticks) / limit.rate, ticks
@@ -2005,7 +2017,7 @@ if nextKey or list and list[commandAt] then
                         gainedUs = oldFullAt > now and oldFullAt - now + 1 or 0
                         break
                       end
-                      state[1], state[2] = fullAt, (state[2] - state[2] % limit.rate) / limit.rate * limit.rate + ticks2
+                      F[83](limit, state, fullAt, ticks2, F[81](limit, state)) -- writeFullAt, ceilingOf
                       gainedUs = givenTicks > 0 and oldFullAt - fullAt + 1 or oldFullAt - fullAt
                     until true
                     return gainedUs
@@ -2017,8 +2029,8 @@ if nextKey or list and list[commandAt] then
                   if state[1] < now then state[1], state[2] = now, 0 end
                   local allTicks = units * limit.unitTicks + state[2] % limit.rate
                   local ticks = allTicks % limit.rate
-                  state[1] = state[1] + units * limit.unitUs + (allTicks - ticks) / limit.rate
-                  state[2] = limit.capacity * limit.rate + ticks
+                  local fullAt = state[1] + units * limit.unitUs + (allTicks - ticks) / limit.rate
+                  F[83](limit, state, fullAt, ticks, limit.capacity) -- writeFullAt
                 end
                 F[19] = function(limit, state) -- consumedOfBucket
                   local untilFullUs, ticks = state[1] - now, state[2] % limit.rate
@@ -2035,7 +2047,7 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-            elseif n <= 22 then
+            elseif n <= 23 then
               if n <= 21 then
                 F[20] = function(parts) -- Answers.pushStates
                   for index = 1, #parts do
@@ -2049,68 +2061,68 @@ if nextKey or list and list[commandAt] then
                   if not key.policy.hasEntries then peeked[position] = key end
                   return key
                 end
-              else
+              elseif n <= 22 then
                 F[22] = function(state) -- freeEarlier
                   state[2] = state[2] - state[5]
                   state[5], state[6] = 0, 0
                 end
-              end
-            elseif n <= 23 then
-              F[23] = function() -- CalendarWindow.define
-                return { width = 6, mark = 1, hasPeriods = true, arity = 5, create = function(capacity, start, ends, nextEnd, keepsPrevious)
-                  if nextEnd and now >= ends then start, ends = ends, nextEnd end
-                  return { kind = 'calendar-window', capacity = capacity, start = start, ends = ends, keepsPrevious = keepsPrevious }
-                end, parseRule = function(rule)
-                  local variant = string.match(rule, '^6c([wp]),%l+,[%w/_+-]+$')
-                  return variant and { 0, 0, 0, variant == 'p' }
-                end, advance = function(limit, state)
-                  if state[3] <= now then
-                    do
-                      local keepsTotal = limit.keepsPrevious and state[3] >= limit.start
-                      state[4] = keepsTotal and state[2] - state[5] or 0
-                      state[2] = state[5]
+              else
+                F[23] = function() -- CalendarWindow.define
+                  return { width = 6, mark = 1, hasPeriods = true, arity = 5, create = function(capacity, start, ends, nextEnd, keepsPrevious)
+                    if nextEnd and now >= ends then start, ends = ends, nextEnd end
+                    return { kind = 'calendar-window', capacity = capacity, start = start, ends = ends, keepsPrevious = keepsPrevious }
+                  end, parseRule = function(rule)
+                    local variant = string.match(rule, '^6c([wp]),%l+,[%w/_+-]+$')
+                    return variant and { 0, 0, 0, variant == 'p' }
+                  end, advance = function(limit, state)
+                    if state[3] <= now then
+                      do
+                        local keepsTotal = limit.keepsPrevious and state[3] >= limit.start
+                        state[4] = keepsTotal and state[2] - state[5] or 0
+                        state[2] = state[5]
+                      end
                     end
-                  end
-                  if not (state[2] > state[5]) or state[1] > now and state[1] ~= limit.ends then state[1], state[3] = limit.start, limit.ends end
-                  if state[5] ~= 0 then
-                    if state[6] <= now then
-                      if limit.keepsPrevious and state[6] > state[1] then state[4] = state[5] end
-                      F[22](state) -- freeEarlier
-                    elseif state[6] > state[3] + 1.25 * (state[3] - state[1]) then state[5], state[6] = 0, 0 end
-                  end
-                end, wait = function(limit, state, cost)
-                  if cost > limit.capacity then return 2 ^ 1024 end
-                  local missing = state[2] + cost - limit.capacity
-                  if cost == 0 or missing <= 0 then return 0 end
-                  if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
-                  return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                end, take = F[86], charge = F[87], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
-                  local start = math.abs(mark)
-                  if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
-                    local given = math.min(units, state[5])
-                    state[2] = state[2] - given
-                    state[5] = state[5] - given
-                  else
-                    F[89](limit, state, units, start) -- WindowCount.give
-                    state[5] = math.min(state[5], state[2])
-                    if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
-                  end
-                  if state[5] == 0 then state[6] = 0 end
-                end, consumed = F[85], unusedFrom = function(limit, state) -- WindowCount.consumed
-                  local allReturnAt = state[6]
-                  if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
-                  if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
-                  return state[4] > 0 and (state[3] > allReturnAt and state[3] or allReturnAt) or allReturnAt
-                end }
+                    if not (state[2] > state[5]) or state[1] > now and state[1] ~= limit.ends then state[1], state[3] = limit.start, limit.ends end
+                    if state[5] ~= 0 then
+                      if state[6] <= now then
+                        if limit.keepsPrevious and state[6] > state[1] then state[4] = state[5] end
+                        F[22](state) -- freeEarlier
+                      elseif state[6] > state[3] + 1.25 * (state[3] - state[1]) then state[5], state[6] = 0, 0 end
+                    end
+                  end, wait = function(limit, state, cost)
+                    if cost > limit.capacity then return 2 ^ 1024 end
+                    local missing = state[2] + cost - limit.capacity
+                    if cost == 0 or missing <= 0 then return 0 end
+                    if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
+                    return (missing <= state[2] - state[5] and state[3] or state[6]) - now
+                  end, take = F[91], charge = F[92], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                    local start = math.abs(mark)
+                    if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
+                      local given = math.min(units, state[5])
+                      state[2] = state[2] - given
+                      state[5] = state[5] - given
+                    else
+                      F[94](limit, state, units, start) -- WindowCount.give
+                      state[5] = math.min(state[5], state[2])
+                      if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
+                    end
+                    if state[5] == 0 then state[6] = 0 end
+                  end, consumed = F[90], unusedFrom = function(limit, state) -- WindowCount.consumed
+                    local allReturnAt = state[6]
+                    if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
+                    if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
+                    return state[4] > 0 and (state[3] > allReturnAt and state[3] or allReturnAt) or allReturnAt
+                  end }
+                end
               end
             elseif n <= 24 then
               F[24] = function(limit, state, span) -- CalendarWindow.chargeSpan
                 local start, ends = state[1], state[3]
-                if span.ends - start > ends - span.ends then return F[88](state, span.units) end -- WindowCount.takeUpTo
+                if span.ends - start > ends - span.ends then return F[93](state, span.units) end -- WindowCount.takeUpTo
                 if limit.keepsPrevious and span.ends - (start - (ends - start)) > start - span.ends then state[4] = math.min(state[4] + span.units, 4000000000000000) end
                 return 0
               end
-            else
+            elseif n <= 25 then
               F[25] = function(rule) -- CalendarWindow.impliedId
                 local period = string.match(rule, ',(%l+)')
                 if period == 'day' then
@@ -2118,35 +2130,35 @@ if nextKey or list and list[commandAt] then
                 elseif period == 'week' then return '/7d' end
                 return '/' .. period
               end
+            else
+              F[26] = function(limit, oldState) -- CalendarWindow.move
+                local state = { unpack(oldState) }
+                limit.algorithm.advance(limit, state)
+                local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
+                local stillEarlier = state[6] ~= limit.ends and state[5] or 0
+                state[5] = movedOwn + stillEarlier
+                state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
+                state[1], state[3] = limit.start, limit.ends
+                return state
+              end
             end
-          elseif n <= 30 then
-            if n <= 27 then
-              if n <= 26 then
-                F[26] = function(limit, oldState) -- CalendarWindow.move
-                  local state = { unpack(oldState) }
-                  limit.algorithm.advance(limit, state)
-                  local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
-                  local stillEarlier = state[6] ~= limit.ends and state[5] or 0
-                  state[5] = movedOwn + stillEarlier
-                  state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
-                  state[1], state[3] = limit.start, limit.ends
-                  return state
-                end
-              else
+          elseif n <= 32 then
+            if n <= 29 then
+              if n <= 27 then
                 F[27] = function(instant) -- scoreOf
                   if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
                   return cachedScore
                 end
+              elseif n <= 28 then
+                F[28] = function(units, id) -- memberOf
+                  return string.format('%d:', units) .. id
+                end
+              else
+                F[29] = function(member) -- unitsOf
+                  return tonumber(string.match(member, '^(%d+):'))
+                end
               end
-            elseif n <= 28 then
-              F[28] = function(units, id) -- memberOf
-                return string.format('%d:', units) .. id
-              end
-            elseif n <= 29 then
-              F[29] = function(member) -- unitsOf
-                return tonumber(string.match(member, '^(%d+):'))
-              end
-            else
+            elseif n <= 30 then
               F[30] = function(limit, id, score) -- unitsBesideLocator
                 for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
                   local units, memberId = string.match(member, '^(%d+):(.*)$')
@@ -2154,9 +2166,7 @@ if nextKey or list and list[commandAt] then
                 end
                 return nil
               end
-            end
-          elseif n <= 33 then
-            if n <= 31 then
+            elseif n <= 31 then
               F[31] = function(limit, state) -- refreshEnds
                 local skip = limit.skip
                 local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
@@ -2169,7 +2179,7 @@ if nextKey or list and list[commandAt] then
                 state[2] = math.min(tonumber(firstScore), latest)
                 state[3] = math.min(tonumber(lastScore), latest)
               end
-            elseif n <= 32 then
+            else
               F[32] = function(limit, state, units, id) -- putPermit
                 local ends = now + limit.ttlUs
                 local score = F[27](ends) -- scoreOf
@@ -2181,7 +2191,9 @@ if nextKey or list and list[commandAt] then
                 if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
                 return ends
               end
-            else
+            end
+          elseif n <= 35 then
+            if n <= 33 then
               F[33] = function() -- Concurrency.define
                 return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
                   return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
@@ -2243,28 +2255,28 @@ if nextKey or list and list[commandAt] then
                   return state[1] > 0 and state[3] or 0
                 end }
               end
+            elseif n <= 34 then
+              F[34] = function(limit, state, id) -- Concurrency.find
+                if state[1] == 0 then return nil end
+                local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
+                local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
+                if ends <= now then return nil end
+                if singleScore then return 1, ends end
+                local units = F[30](limit, id, F[27](ends)) -- unitsBesideLocator, scoreOf
+                return units, units and ends
+              end
+            else
+              F[35] = function(limit, state, id) -- Concurrency.release
+                local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
+                local units = wasSingle and 1 or F[34](limit, state, id) -- Concurrency.find
+                if not units then return nil end
+                if units > 1 then call('ZREM', limit.entries, F[28](units, id), '0:' .. id) end -- memberOf
+                state[1] = state[1] - units
+                F[31](limit, state) -- refreshEnds
+                return units, now
+              end
             end
-          elseif n <= 34 then
-            F[34] = function(limit, state, id) -- Concurrency.find
-              if state[1] == 0 then return nil end
-              local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
-              local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
-              if ends <= now then return nil end
-              if singleScore then return 1, ends end
-              local units = F[30](limit, id, F[27](ends)) -- unitsBesideLocator, scoreOf
-              return units, units and ends
-            end
-          elseif n <= 35 then
-            F[35] = function(limit, state, id) -- Concurrency.release
-              local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
-              local units = wasSingle and 1 or F[34](limit, state, id) -- Concurrency.find
-              if not units then return nil end
-              if units > 1 then call('ZREM', limit.entries, F[28](units, id), '0:' .. id) end -- memberOf
-              state[1] = state[1] - units
-              F[31](limit, state) -- refreshEnds
-              return units, now
-            end
-          else
+          elseif n <= 36 then
             F[36] = function(limit, state, id) -- Concurrency.extend
               local units = F[34](limit, state, id) -- Concurrency.find
               if not units then return nil end
@@ -2272,53 +2284,53 @@ if nextKey or list and list[commandAt] then
               F[31](limit, state) -- refreshEnds
               return units, ends
             end
+          elseif n <= 37 then
+            F[37] = function() -- FixedWindow.define
+              return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
+                return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
+              end, parseRule = function(rule, numbersIn)
+                return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
+              end, advance = function(limit, state)
+                if now - state[1] >= limit.windowUs then state[2] = 0 end
+                if state[2] == 0 or state[1] - now > limit.windowUs then state[1] = now - now % limit.gridUs end
+              end, wait = function(limit, state, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
+                return state[1] + limit.windowUs - now
+              end, take = F[91], charge = F[92], give = F[94], consumed = F[90], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                return state[2] > 0 and state[1] + limit.windowUs or 0
+              end }
+            end
+          else
+            F[38] = function(limit, state, span) -- FixedWindow.chargeSpan
+              local opensWindow = limit.gridUs == 1 and state[2] == 0 and span.ends > now
+              if opensWindow then state[1] = math.min(span.ends - limit.windowUs, now) end
+              if not (span.ends - state[1] > state[1] + limit.windowUs - span.ends) then return 0 end
+              return F[93](state, span.units) -- WindowCount.takeUpTo
+            end
           end
-        elseif n <= 47 then
-          if n <= 41 then
-            if n <= 38 then
-              if n <= 37 then
-                F[37] = function() -- FixedWindow.define
-                  return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
-                    return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
-                  end, parseRule = function(rule, numbersIn)
-                    return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
-                  end, advance = function(limit, state)
-                    if now - state[1] >= limit.windowUs then state[2] = 0 end
-                    if state[2] == 0 or state[1] - now > limit.windowUs then state[1] = now - now % limit.gridUs end
-                  end, wait = function(limit, state, cost)
-                    if cost > limit.capacity then return 2 ^ 1024 end
-                    if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
-                    return state[1] + limit.windowUs - now
-                  end, take = F[86], charge = F[87], give = F[89], consumed = F[85], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
-                    return state[2] > 0 and state[1] + limit.windowUs or 0
-                  end }
+        elseif n <= 49 then
+          if n <= 43 then
+            if n <= 40 then
+              if n <= 39 then
+                F[39] = function(limit, visit) -- visitOldest
+                  local from = limit.skip
+                  repeat
+                    local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
+                    for index = 1, #chunk do
+                      local instant, units = unpackNumbers('<dd', chunk[index])
+                      if visit(instant, units) then return end
+                    end
+                    from = from + 32
+                  until #chunk < 32
                 end
               else
-                F[38] = function(limit, state, span) -- FixedWindow.chargeSpan
-                  local opensWindow = limit.gridUs == 1 and state[2] == 0 and span.ends > now
-                  if opensWindow then state[1] = math.min(span.ends - limit.windowUs, now) end
-                  if not (span.ends - state[1] > state[1] + limit.windowUs - span.ends) then return 0 end
-                  return F[88](state, span.units) -- WindowCount.takeUpTo
+                F[40] = function(limit, index) -- instantAt
+                  local entry = call('LINDEX', limit.entries, index)
+                  return entry and unpackNumbers('<dd', entry) or 0
                 end
               end
-            elseif n <= 39 then
-              F[39] = function(limit, visit) -- visitOldest
-                local from = limit.skip
-                repeat
-                  local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
-                  for index = 1, #chunk do
-                    local instant, units = unpackNumbers('<dd', chunk[index])
-                    if visit(instant, units) then return end
-                  end
-                  from = from + 32
-                until #chunk < 32
-              end
-            elseif n <= 40 then
-              F[40] = function(limit, index) -- instantAt
-                local entry = call('LINDEX', limit.entries, index)
-                return entry and unpackNumbers('<dd', entry) or 0
-              end
-            else
+            elseif n <= 41 then
               F[41] = function(limit, instant) -- searchEntry
                 local low, high = -call('LLEN', limit.entries), -1
                 while low < high do
@@ -2331,18 +2343,16 @@ if nextKey or list and list[commandAt] then
                 end
                 return high
               end
-            end
-          elseif n <= 44 then
-            if n <= 42 then
+            elseif n <= 42 then
               F[42] = function(limit, state) -- clearLog
                 state[1], state[2], state[3] = 0, 0, 0
                 if limit.isReadOnly then
                   limit.skip = 2 ^ 31
                 else
-                  F[92](limit.entries) -- Entries.delete
+                  F[97](limit.entries) -- Entries.delete
                 end
               end
-            elseif n <= 43 then
+            else
               F[43] = function(limit, state, units, earliest, movesNewest) -- addEntry
                 local instant = math.max(earliest, state[2])
                 local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
@@ -2358,7 +2368,9 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 end
               end
-            else
+            end
+          elseif n <= 46 then
+            if n <= 44 then
               F[44] = function(limit, state) -- dropExpired
                 local dropped, unitsLeft, oldestAt = 0, state[1], nil
                 F[39](limit, function(instant, units) -- visitOldest
@@ -2379,112 +2391,112 @@ if nextKey or list and list[commandAt] then
                 end
                 state[1], state[3] = unitsLeft, oldestAt
               end
-            end
-          elseif n <= 45 then
-            F[45] = function(limit, state, units) -- charge
-              local charged = math.min(units, 4000000000000000 - state[1])
-              if charged <= 0 then return end
-              local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
-              if isFull and limit.isSoft then
-                local stepUs = limit.windowUs / 100
-                F[43](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
-              else
-                F[43](limit, state, charged, now, isFull) -- addEntry
+            elseif n <= 45 then
+              F[45] = function(limit, state, units) -- charge
+                local charged = math.min(units, 4000000000000000 - state[1])
+                if charged <= 0 then return end
+                local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
+                if isFull and limit.isSoft then
+                  local stepUs = limit.windowUs / 100
+                  F[43](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
+                else
+                  F[43](limit, state, charged, now, isFull) -- addEntry
+                end
               end
-            end
-          elseif n <= 46 then
-            F[46] = function() -- SlidingLog.define
-              return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
-                return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
-              end, parseRule = function(rule, numbersIn)
-                return numbersIn(rule, '^sl,(%d+)$')
-              end, advance = function(limit, state)
-                local units = state[1]
-                if units == 0 then return end
-                if state[2] - now > limit.windowUs then
-                  F[42](limit, state) -- clearLog
-                  F[43](limit, state, units, now) -- addEntry
-                elseif not (now - state[3] >= limit.windowUs) then
-                  return
-                elseif now - state[2] >= limit.windowUs then
-                  F[42](limit, state) -- clearLog
-                else
-                  F[44](limit, state) -- dropExpired
-                end
-              end, wait = function(limit, state, cost)
-                if cost > limit.capacity then return 2 ^ 1024 end
-                local missing = state[1] + cost - limit.capacity
-                if cost == 0 or missing <= 0 then return 0 end
-                local lastNeededAt = state[3]
-                if missing > 1 then
-                  F[39](limit, function(instant, units) -- visitOldest
-                    lastNeededAt, missing = instant, missing - units
-                    return missing <= 0
-                  end)
-                  if missing > 0 then lastNeededAt = state[2] end
-                end
-                return lastNeededAt + limit.windowUs - now
-              end, take = function(limit, state, units)
-                F[43](limit, state, units, now) -- addEntry
-              end, charge = F[45], give = function(limit, state, units, takenAt) -- charge
-                if takenAt == 2 ^ 1024 then
-                  do
-                    local left = units
-                    while left > 0 and state[1] > 0 do
-                      local entry = call('LINDEX', limit.entries, -1)
-                      if not entry then break end
-                      local instant, entryUnits = unpackNumbers('<dd', entry)
-                      local given = math.min(left, entryUnits)
-                      do
-                        local units2 = entryUnits - given
-                        if units2 > 0 then
-                          call('LSET', limit.entries, -1, pack('<dd', instant, units2))
-                        elseif -1 == -1 then
-                          call('RPOP', limit.entries)
-                        else
-                          call('LSET', limit.entries, -1, 'given')
-                          call('LREM', limit.entries, -1, 'given')
-                        end
-                      end
-                      state[1], left = state[1] - given, left - given
-                    end
+            else
+              F[46] = function() -- SlidingLog.define
+                return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
+                  return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
+                end, parseRule = function(rule, numbersIn)
+                  return numbersIn(rule, '^sl,(%d+)$')
+                end, advance = function(limit, state)
+                  local units = state[1]
+                  if units == 0 then return end
+                  if state[2] - now > limit.windowUs then
+                    F[42](limit, state) -- clearLog
+                    F[43](limit, state, units, now) -- addEntry
+                  elseif not (now - state[3] >= limit.windowUs) then
+                    return
+                  elseif now - state[2] >= limit.windowUs then
+                    F[42](limit, state) -- clearLog
+                  else
+                    F[44](limit, state) -- dropExpired
                   end
-                else
-                  do
-                    local index = takenAt < state[2] and F[41](limit, takenAt) or -1 -- searchEntry
-                    while units > 0 and state[1] > 0 do
-                      local entry = call('LINDEX', limit.entries, index)
-                      if not entry then break end
-                      local instant, entryUnits = unpackNumbers('<dd', entry)
-                      if instant == takenAt then
-                        local given = math.min(units, entryUnits)
+                end, wait = function(limit, state, cost)
+                  if cost > limit.capacity then return 2 ^ 1024 end
+                  local missing = state[1] + cost - limit.capacity
+                  if cost == 0 or missing <= 0 then return 0 end
+                  local lastNeededAt = state[3]
+                  if missing > 1 then
+                    F[39](limit, function(instant, units) -- visitOldest
+                      lastNeededAt, missing = instant, missing - units
+                      return missing <= 0
+                    end)
+                    if missing > 0 then lastNeededAt = state[2] end
+                  end
+                  return lastNeededAt + limit.windowUs - now
+                end, take = function(limit, state, units)
+                  F[43](limit, state, units, now) -- addEntry
+                end, charge = F[45], give = function(limit, state, units, takenAt) -- charge
+                  if takenAt == 2 ^ 1024 then
+                    do
+                      local left = units
+                      while left > 0 and state[1] > 0 do
+                        local entry = call('LINDEX', limit.entries, -1)
+                        if not entry then break end
+                        local instant, entryUnits = unpackNumbers('<dd', entry)
+                        local given = math.min(left, entryUnits)
                         do
                           local units2 = entryUnits - given
                           if units2 > 0 then
-                            call('LSET', limit.entries, index, pack('<dd', instant, units2))
-                          elseif index == -1 then
+                            call('LSET', limit.entries, -1, pack('<dd', instant, units2))
+                          elseif -1 == -1 then
                             call('RPOP', limit.entries)
                           else
-                            call('LSET', limit.entries, index, 'given')
+                            call('LSET', limit.entries, -1, 'given')
                             call('LREM', limit.entries, -1, 'given')
                           end
                         end
-                        state[1] = state[1] - given
+                        state[1], left = state[1] - given, left - given
                       end
-                      if instant <= takenAt then break end
-                      index = index - 1
+                    end
+                  else
+                    do
+                      local index = takenAt < state[2] and F[41](limit, takenAt) or -1 -- searchEntry
+                      while units > 0 and state[1] > 0 do
+                        local entry = call('LINDEX', limit.entries, index)
+                        if not entry then break end
+                        local instant, entryUnits = unpackNumbers('<dd', entry)
+                        if instant == takenAt then
+                          local given = math.min(units, entryUnits)
+                          do
+                            local units2 = entryUnits - given
+                            if units2 > 0 then
+                              call('LSET', limit.entries, index, pack('<dd', instant, units2))
+                            elseif index == -1 then
+                              call('RPOP', limit.entries)
+                            else
+                              call('LSET', limit.entries, index, 'given')
+                              call('LREM', limit.entries, -1, 'given')
+                            end
+                          end
+                          state[1] = state[1] - given
+                        end
+                        if instant <= takenAt then break end
+                        index = index - 1
+                      end
                     end
                   end
-                end
-                state[3] = F[40](limit, 0) -- instantAt
-                state[2] = F[40](limit, -1) -- instantAt
-              end, consumed = function(_limit, state)
-                return state[1]
-              end, unusedFrom = function(limit, state)
-                return state[1] > 0 and state[2] + limit.windowUs or 0
-              end }
+                  state[3] = F[40](limit, 0) -- instantAt
+                  state[2] = F[40](limit, -1) -- instantAt
+                end, consumed = function(_limit, state)
+                  return state[1]
+                end, unusedFrom = function(limit, state)
+                  return state[1] > 0 and state[2] + limit.windowUs or 0
+                end }
+              end
             end
-          else
+          elseif n <= 47 then
             F[47] = function(limit, state, span) -- SlidingLog.chargeSpan
               if span.ends <= now then return 0 end
               local before = state[1]
@@ -2495,66 +2507,64 @@ if nextKey or list and list[commandAt] then
               end
               return state[1] - before
             end
-          end
-        elseif n <= 52 then
-          if n <= 49 then
-            if n <= 48 then
-              F[48] = function(limit, state) -- SlidingLog.listEnds
-                local list2 = {}
-                for index, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
-                  local instant, units = unpackNumbers('<dd', entry)
-                  list2[index] = { units = units, ends = instant + limit.windowUs }
-                end
-                if #list2 == 0 then return { { units = state[1], ends = state[2] + limit.windowUs } } end
-                return list2
+          elseif n <= 48 then
+            F[48] = function(limit, state) -- SlidingLog.listEnds
+              local list2 = {}
+              for index, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
+                local instant, units = unpackNumbers('<dd', entry)
+                list2[index] = { units = units, ends = instant + limit.windowUs }
               end
-            else
-              F[49] = function() -- emptySpan
-                return { first = 0, last = 0, units = 0, steps = 0 }
-              end
-            end
-          elseif n <= 50 then
-            F[50] = function(time2, units) -- instantSpan
-              local steps = F[75](units, 1) -- WindowSpan.countSteps
-              return { first = time2, last = time2, units = units, steps = steps }
-            end
-          elseif n <= 51 then
-            F[51] = function(limit, state) -- dropExpired
-              state.expired = 0
-              if state.last <= now - limit.windowUs then
-                F[61](state) -- KeySpans.clear
-                return
-              end
-              local oldest = F[49]() -- emptySpan
-              repeat
-                F[62](state, 1, oldest) -- KeySpans.read
-                local hasExpired = oldest.last <= now - limit.windowUs
-                if hasExpired then
-                  do
-                    local units = oldest.units
-                    state.total, state.older = state.total - units, string.sub(state.older, state.spanBytes + 1)
-                  end
-                end
-              until not hasExpired
-              local expired = F[78](oldest, now - limit.windowUs) -- WindowSpan.unitsUpTo
-              state.expired = expired
+              if #list2 == 0 then return { { units = state[1], ends = state[2] + limit.windowUs } } end
+              return list2
             end
           else
-            F[52] = function(limit, state, span, units, time2) -- tryJoin
-              local first = time2 < span.first and time2 or span.first
-              local last = time2 > span.last and time2 or span.last
-              local isExact = limit.capacity <= 20 and state.total < 20
-              local isWithin = first == span.first and last == span.last
-              local canJoin = span.units > 0 and (isWithin or not isExact and 20 * (last - first) < limit.windowUs)
-              if canJoin then
-                local steps = F[75](span.units + units, units) -- WindowSpan.countSteps
-                span.first, span.last, span.units, span.steps = first, last, span.units + units, steps
-              end
-              return canJoin
+            F[49] = function() -- emptySpan
+              return { first = 0, last = 0, units = 0, steps = 0 }
             end
           end
         elseif n <= 55 then
-          if n <= 53 then
+          if n <= 52 then
+            if n <= 50 then
+              F[50] = function(time2, units) -- instantSpan
+                local steps = F[75](units, 1) -- WindowSpan.countSteps
+                return { first = time2, last = time2, units = units, steps = steps }
+              end
+            elseif n <= 51 then
+              F[51] = function(limit, state) -- dropExpired
+                state.expired = 0
+                if state.last <= now - limit.windowUs then
+                  F[61](state) -- KeySpans.clear
+                  return
+                end
+                local oldest = F[49]() -- emptySpan
+                repeat
+                  F[62](state, 1, oldest) -- KeySpans.read
+                  local hasExpired = oldest.last <= now - limit.windowUs
+                  if hasExpired then
+                    do
+                      local units = oldest.units
+                      state.total, state.older = state.total - units, string.sub(state.older, state.spanBytes + 1)
+                    end
+                  end
+                until not hasExpired
+                local expired = F[78](oldest, now - limit.windowUs) -- WindowSpan.unitsUpTo
+                state.expired = expired
+              end
+            else
+              F[52] = function(limit, state, span, units, time2) -- tryJoin
+                local first = time2 < span.first and time2 or span.first
+                local last = time2 > span.last and time2 or span.last
+                local isExact = limit.capacity <= 20 and state.total < 20
+                local isWithin = first == span.first and last == span.last
+                local canJoin = span.units > 0 and (isWithin or not isExact and 20 * (last - first) < limit.windowUs)
+                if canJoin then
+                  local steps = F[75](span.units + units, units) -- WindowSpan.countSteps
+                  span.first, span.last, span.units, span.steps = first, last, span.units + units, steps
+                end
+                return canJoin
+              end
+            end
+          elseif n <= 53 then
             F[53] = function(limit, state, units) -- take
               local time2 = now > state.last and now or state.last
               F[67](state, units, time2) -- StoredSpans.count
@@ -2581,143 +2591,143 @@ if nextKey or list and list[commandAt] then
               return state.total > 0 and state.last + limit.windowUs or 0
             end
           end
-        elseif n <= 56 then
-          F[56] = function() -- SlidingWindow.define
-            return { width = 3, mark = 1, hasSpans = true, arity = 2, create = function(capacity, windowUs)
-              return { kind = 'sliding-window', hasSpans = true, capacity = capacity, windowUs = windowUs }
-            end, parseRule = function(rule, numbersIn)
-              return numbersIn(rule, '^sw,(%d+)$')
-            end, advance = function(limit, state)
-              do
-                local passedUs = now - state[1]
-                if passedUs >= limit.windowUs then
-                  state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
-                  state[2] = 0
-                  state[1] = now - now % limit.windowUs
-                elseif -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
-              end
-              if state.last - now > limit.windowUs then
-                local all = F[50](now, state.total) -- instantSpan
-                F[61](state) -- KeySpans.clear
-                F[63](state, all) -- KeySpans.setNewest
-              end
-              F[51](limit, state) -- dropExpired
-            end, wait = function(limit, state, cost)
-              if cost > limit.capacity then return 2 ^ 1024 end
-              if cost == 0 or state.total - state.expired + cost <= limit.capacity then return 0 end
-              local leaving = state.total + cost - limit.capacity
-              local span = F[49]() -- emptySpan
-              for index = 1, state.total > 0 and #state.older / state.spanBytes + 1 or 0 do
-                leaving = leaving - span.units
-                F[62](state, index, span) -- KeySpans.read
-                if leaving <= span.units then break end
-              end
-              local time2 = F[79](span, leaving) -- WindowSpan.timeOfUnit
-              return time2 - (now - limit.windowUs) > 1 and time2 - (now - limit.windowUs) or 1
-            end, take = F[53], charge = function(limit, state, units) -- take
-              local charged = math.min(units, 4000000000000000 - state.total)
-              if charged > 0 then F[53](limit, state, charged) end -- take
-            end, give = function(limit, state, units, takenAt)
-              local spans = F[65](state) -- KeySpans.list
-              if takenAt == 2 ^ 1024 then
-                local index, left = #spans, units
-                while index > 0 and left > 0 do
-                  left = left - F[54](limit, state, spans, index, left) -- giveFromSpan
-                  index = index - 1
+        elseif n <= 58 then
+          if n <= 56 then
+            F[56] = function() -- SlidingWindow.define
+              return { width = 3, mark = 1, hasSpans = true, arity = 2, create = function(capacity, windowUs)
+                return { kind = 'sliding-window', hasSpans = true, capacity = capacity, windowUs = windowUs }
+              end, parseRule = function(rule, numbersIn)
+                return numbersIn(rule, '^sw,(%d+)$')
+              end, advance = function(limit, state)
+                do
+                  local passedUs = now - state[1]
+                  if passedUs >= limit.windowUs then
+                    state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
+                    state[2] = 0
+                    state[1] = now - now % limit.windowUs
+                  elseif -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
                 end
-              elseif takenAt > now - limit.windowUs and takenAt <= state.last then
-                local index = 1
-                while spans[index].last < takenAt do
-                  index = index + 1
+                if state.last - now > limit.windowUs then
+                  local all = F[50](now, state.total) -- instantSpan
+                  F[61](state) -- KeySpans.clear
+                  F[63](state, all) -- KeySpans.setNewest
                 end
-                F[54](limit, state, spans, index, units) -- giveFromSpan
-              end
-              F[66](state, spans) -- KeySpans.replaceAll
-              F[51](limit, state) -- dropExpired
-            end, consumed = function(_limit, state)
-              return state.total - state.expired
-            end, unusedFrom = function(limit, state)
-              return (state.total > 0 and state.last + limit.windowUs or 0) > (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0) and (state.total > 0 and state.last + limit.windowUs or 0) or (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0)
-            end }
-          end
-        elseif n <= 57 then
-          F[57] = function(limit, state) -- SlidingWindow.summarize
-            if state.total == 0 then return 0, 0, 0 end
-            local oldest = F[49]() -- emptySpan
-            F[62](state, 1, oldest) -- KeySpans.read
-            local first = F[79](oldest, state.expired + 1) -- WindowSpan.timeOfUnit
-            return state.last, state.total - state.expired, first
-          end
-        else
-          F[58] = function(state, time2) -- SlidingWindow.unitsAfter
-            local units = 0
-            for _2, span in ipairs(F[65](state)) do -- KeySpans.list
-              units = units + (span.first > time2 and span.units or 0)
+                F[51](limit, state) -- dropExpired
+              end, wait = function(limit, state, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                if cost == 0 or state.total - state.expired + cost <= limit.capacity then return 0 end
+                local leaving = state.total + cost - limit.capacity
+                local span = F[49]() -- emptySpan
+                for index = 1, state.total > 0 and #state.older / state.spanBytes + 1 or 0 do
+                  leaving = leaving - span.units
+                  F[62](state, index, span) -- KeySpans.read
+                  if leaving <= span.units then break end
+                end
+                local time2 = F[79](span, leaving) -- WindowSpan.timeOfUnit
+                return time2 - (now - limit.windowUs) > 1 and time2 - (now - limit.windowUs) or 1
+              end, take = F[53], charge = function(limit, state, units) -- take
+                local charged = math.min(units, 4000000000000000 - state.total)
+                if charged > 0 then F[53](limit, state, charged) end -- take
+              end, give = function(limit, state, units, takenAt)
+                local spans = F[65](state) -- KeySpans.list
+                if takenAt == 2 ^ 1024 then
+                  local index, left = #spans, units
+                  while index > 0 and left > 0 do
+                    left = left - F[54](limit, state, spans, index, left) -- giveFromSpan
+                    index = index - 1
+                  end
+                elseif takenAt > now - limit.windowUs and takenAt <= state.last then
+                  local index = 1
+                  while spans[index].last < takenAt do
+                    index = index + 1
+                  end
+                  F[54](limit, state, spans, index, units) -- giveFromSpan
+                end
+                F[66](state, spans) -- KeySpans.replaceAll
+                F[51](limit, state) -- dropExpired
+              end, consumed = function(_limit, state)
+                return state.total - state.expired
+              end, unusedFrom = function(limit, state)
+                return (state.total > 0 and state.last + limit.windowUs or 0) > (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0) and (state.total > 0 and state.last + limit.windowUs or 0) or (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0)
+              end }
             end
+          elseif n <= 57 then
+            F[57] = function(limit, state) -- SlidingWindow.summarize
+              if state.total == 0 then return 0, 0, 0 end
+              local oldest = F[49]() -- emptySpan
+              F[62](state, 1, oldest) -- KeySpans.read
+              local first = F[79](oldest, state.expired + 1) -- WindowSpan.timeOfUnit
+              return state.last, state.total - state.expired, first
+            end
+          else
+            F[58] = function(state, time2) -- SlidingWindow.unitsAfter
+              local units = 0
+              for _2, span in ipairs(F[65](state)) do -- KeySpans.list
+                units = units + (span.first > time2 and span.units or 0)
+              end
+              return units
+            end
+          end
+        elseif n <= 59 then
+          F[59] = function(limit, state, served) -- SlidingWindow.chargeSpan
+            local units = served.ends > now and math.min(served.units, 4000000000000000 - state.total) or 0
+            if units <= 0 then return 0 end
+            local time2, spans = math.min(served.ends - limit.windowUs, now), F[65](state) -- KeySpans.list
+            local earlier = #spans
+            while earlier > 0 and spans[earlier].first > time2 do
+              earlier = earlier - 1
+            end
+            local hasJoined = spans[earlier] and F[52](limit, state, spans[earlier], units, time2) or spans[earlier + 1] and F[52](limit, state, spans[earlier + 1], units, time2) -- tryJoin, tryJoin
+            if not hasJoined then table.insert(spans, earlier + 1, F[50](time2, units)) end -- instantSpan
+            F[67](state, units, time2) -- StoredSpans.count
+            F[66](state, spans) -- KeySpans.replaceAll
+            F[51](limit, state) -- dropExpired
             return units
           end
-        end
-      elseif n <= 80 then
-        if n <= 69 then
-          if n <= 63 then
-            if n <= 60 then
-              if n <= 59 then
-                F[59] = function(limit, state, served) -- SlidingWindow.chargeSpan
-                  local units = served.ends > now and math.min(served.units, 4000000000000000 - state.total) or 0
-                  if units <= 0 then return 0 end
-                  local time2, spans = math.min(served.ends - limit.windowUs, now), F[65](state) -- KeySpans.list
-                  local earlier = #spans
-                  while earlier > 0 and spans[earlier].first > time2 do
-                    earlier = earlier - 1
-                  end
-                  local hasJoined = spans[earlier] and F[52](limit, state, spans[earlier], units, time2) or spans[earlier + 1] and F[52](limit, state, spans[earlier + 1], units, time2) -- tryJoin, tryJoin
-                  if not hasJoined then table.insert(spans, earlier + 1, F[50](time2, units)) end -- instantSpan
-                  F[67](state, units, time2) -- StoredSpans.count
-                  F[66](state, spans) -- KeySpans.replaceAll
-                  F[51](limit, state) -- dropExpired
-                  return units
+        elseif n <= 60 then
+          F[60] = function(limit, state) -- SlidingWindow.listEnds
+            local list2 = {}
+            for _2, whole in ipairs(F[65](state)) do -- KeySpans.list
+              if whole.last > now - limit.windowUs then
+                local span = F[80](whole, now - limit.windowUs, 0) -- WindowSpan.cut
+                local isShort = 20 * (span.last - span.first) < limit.windowUs
+                local count, before = isShort and 1 or math.min(span.steps, 20), 0
+                for piece = 1, count do
+                  local upTo = math.floor(span.units * piece / count + 0.5)
+                  list2[#list2 + 1] = { units = upTo - before, ends = F[79](span, upTo) + limit.windowUs } -- WindowSpan.timeOfUnit
+                  before = upTo
                 end
-              else
-                F[60] = function(limit, state) -- SlidingWindow.listEnds
-                  local list2 = {}
-                  for _2, whole in ipairs(F[65](state)) do -- KeySpans.list
-                    if whole.last > now - limit.windowUs then
-                      local span = F[80](whole, now - limit.windowUs, 0) -- WindowSpan.cut
-                      local isShort = 20 * (span.last - span.first) < limit.windowUs
-                      local count, before = isShort and 1 or math.min(span.steps, 20), 0
-                      for piece = 1, count do
-                        local upTo = math.floor(span.units * piece / count + 0.5)
-                        list2[#list2 + 1] = { units = upTo - before, ends = F[79](span, upTo) + limit.windowUs } -- WindowSpan.timeOfUnit
-                        before = upTo
-                      end
-                    end
-                  end
-                  return list2
-                end
-              end
-            elseif n <= 61 then
-              F[61] = function(state) -- KeySpans.clear
-                state.total, state.older, state.spanBytes = 0, '', 18
-                state.first, state.last, state.units, state.steps = 0, 0, 0, 0
-              end
-            elseif n <= 62 then
-              F[62] = function(state, index, span) -- KeySpans.read
-                local offset = (index - 1) * state.spanBytes + 1
-                if offset > #state.older then
-                  span.first, span.last, span.units, span.steps = state.first, state.last, state.units, state.steps
-                else
-                  local first, lengthUs, units, steps = unpackNumbers(state.spanBytes == 18 and '<dI4I4H' or '<dddH', state.older, offset)
-                  span.first, span.last, span.units, span.steps = first, first + lengthUs, units, steps
-                end
-              end
-            else
-              F[63] = function(state, span) -- KeySpans.setNewest
-                state.total = state.total - state.units + span.units
-                state.first, state.last, state.units, state.steps = span.first, span.last, span.units, span.steps
               end
             end
-          elseif n <= 66 then
-            if n <= 64 then
+            return list2
+          end
+        else
+          F[61] = function(state) -- KeySpans.clear
+            state.total, state.older, state.spanBytes = 0, '', 18
+            state.first, state.last, state.units, state.steps = 0, 0, 0, 0
+          end
+        end
+      elseif n <= 84 then
+        if n <= 72 then
+          if n <= 66 then
+            if n <= 63 then
+              if n <= 62 then
+                F[62] = function(state, index, span) -- KeySpans.read
+                  local offset = (index - 1) * state.spanBytes + 1
+                  if offset > #state.older then
+                    span.first, span.last, span.units, span.steps = state.first, state.last, state.units, state.steps
+                  else
+                    local first, lengthUs, units, steps = unpackNumbers(state.spanBytes == 18 and '<dI4I4H' or '<dddH', state.older, offset)
+                    span.first, span.last, span.units, span.steps = first, first + lengthUs, units, steps
+                  end
+                end
+              else
+                F[63] = function(state, span) -- KeySpans.setNewest
+                  state.total = state.total - state.units + span.units
+                  state.first, state.last, state.units, state.steps = span.first, span.last, span.units, span.steps
+                end
+              end
+            elseif n <= 64 then
               F[64] = function(state) -- KeySpans.closeNewest
                 if state.units == 0 then return end
                 local lengthUs = state.last - state.first
@@ -2754,50 +2764,48 @@ if nextKey or list and list[commandAt] then
                 end
               end
             end
-          elseif n <= 67 then
-            F[67] = function(state, units, time2) -- StoredSpans.count
-              if time2 >= state[1] then
-                state[2] = state[2] + units < 0 and 0 or state[2] + units > 4000000000000000 and 4000000000000000 or state[2] + units
-              else
-                state[3] = state[3] + units < 0 and 0 or state[3] + units > 4000000000000000 and 4000000000000000 or state[3] + units
+          elseif n <= 69 then
+            if n <= 67 then
+              F[67] = function(state, units, time2) -- StoredSpans.count
+                if time2 >= state[1] then
+                  state[2] = state[2] + units < 0 and 0 or state[2] + units > 4000000000000000 and 4000000000000000 or state[2] + units
+                else
+                  state[3] = state[3] + units < 0 and 0 or state[3] + units > 4000000000000000 and 4000000000000000 or state[3] + units
+                end
               end
-            end
-          elseif n <= 68 then
-            F[68] = function(units, from, last) -- spread
-              local first = from + math.floor((last - from) / units)
-              return { first = first, last = last, units = units, steps = F[75](units, 1) } -- WindowSpan.countSteps
-            end
-          else
-            F[69] = function(state, text, offset) -- StoredSpans.readSection
-              local olderAt = offset + 45
-              if olderAt > #text then return nil end
-              local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', text, offset)
-              local nextAt = olderAt + olderBytes
-              local isWhole = nextAt <= #text and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
-              local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
-              if checksum ~= -1 - state[1] - state[2] - state[3] or not (isWhole and hasValidNumbers) then return nil end
-              state.total, state.first, state.last, state.units, state.steps = total, first, last, units, steps
-              state.older, state.spanBytes = olderBytes > 0 and string.sub(text, olderAt, nextAt - 1) or '', spanBytes
-              return nextAt
-            end
-          end
-        elseif n <= 74 then
-          if n <= 71 then
-            if n <= 70 then
-              F[70] = function(state) -- StoredSpans.encodeSection
-                local checksum, olderBytes = -1 - state[1] - state[2] - state[3], #state.older
-                local first, last, units, steps = state.first, state.last, state.units, state.steps
-                local head = pack('<dddddHBH', checksum, state.total, first, last, units, steps, state.spanBytes, olderBytes)
-                return head .. state.older
+            elseif n <= 68 then
+              F[68] = function(units, from, last) -- spread
+                local first = from + math.floor((last - from) / units)
+                return { first = first, last = last, units = units, steps = F[75](units, 1) } -- WindowSpan.countSteps
               end
             else
-              F[71] = function(value, sections, hasLedger) -- StoredSpans.append
-                local padding = hasLedger and string.rep('\000', -(#sections + 3) % 8) or ''
-                local footer = pack('<HB', #sections + #padding + 3, 255)
-                return value .. sections .. padding .. footer
+              F[69] = function(state, text, offset) -- StoredSpans.readSection
+                local olderAt = offset + 45
+                if olderAt > #text then return nil end
+                local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', text, offset)
+                local nextAt = olderAt + olderBytes
+                local isWhole = nextAt <= #text and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
+                local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
+                if checksum ~= -1 - state[1] - state[2] - state[3] or not (isWhole and hasValidNumbers) then return nil end
+                state.total, state.first, state.last, state.units, state.steps = total, first, last, units, steps
+                state.older, state.spanBytes = olderBytes > 0 and string.sub(text, olderAt, nextAt - 1) or '', spanBytes
+                return nextAt
               end
             end
-          elseif n <= 72 then
+          elseif n <= 70 then
+            F[70] = function(state) -- StoredSpans.encodeSection
+              local checksum, olderBytes = -1 - state[1] - state[2] - state[3], #state.older
+              local first, last, units, steps = state.first, state.last, state.units, state.steps
+              local head = pack('<dddddHBH', checksum, state.total, first, last, units, steps, state.spanBytes, olderBytes)
+              return head .. state.older
+            end
+          elseif n <= 71 then
+            F[71] = function(value, sections, hasLedger) -- StoredSpans.append
+              local padding = hasLedger and string.rep('\000', -(#sections + 3) % 8) or ''
+              local footer = pack('<HB', #sections + #padding + 3, 255)
+              return value .. sections .. padding .. footer
+            end
+          else
             F[72] = function(value) -- StoredSpans.split
               local trailerAt = #value + 1
               if #value > 45 then
@@ -2807,39 +2815,41 @@ if nextKey or list and list[commandAt] then
               if trailerAt > #value then return value, '' end
               return string.sub(value, 1, trailerAt - 1), string.sub(value, trailerAt)
             end
-          elseif n <= 73 then
-            F[73] = function(limits, states, trailer) -- StoredSpans.readAll
-              local offset = 1
-              for index = 1, #limits do
-                if limits[index].hasSpans then
-                  offset = offset and F[69](states[index], trailer, offset) -- StoredSpans.readSection
-                  if not offset then
-                    do
-                      local limit = limits[index]
-                      local state = states[index]
-                      local start = state[1]
-                      local last = math.max(math.min(now, start + limit.windowUs) - 1, start)
-                      local previous = F[68](state[3], start - limit.windowUs, start - 1) -- spread
-                      F[66](state, { previous, F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread
+          end
+        elseif n <= 78 then
+          if n <= 75 then
+            if n <= 73 then
+              F[73] = function(limits, states, trailer) -- StoredSpans.readAll
+                local offset = 1
+                for index = 1, #limits do
+                  if limits[index].hasSpans then
+                    offset = offset and F[69](states[index], trailer, offset) -- StoredSpans.readSection
+                    if not offset then
+                      do
+                        local limit = limits[index]
+                        local state = states[index]
+                        local start = state[1]
+                        local last = math.max(math.min(now, start + limit.windowUs) - 1, start)
+                        local previous = F[68](state[3], start - limit.windowUs, start - 1) -- spread
+                        F[66](state, { previous, F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread
+                      end
                     end
                   end
                 end
               end
-            end
-          else
-            F[74] = function(value, limits, states, hasLedger) -- StoredSpans.appendAll
-              local sections = ''
-              for index = 1, #limits do
-                if limits[index].hasSpans then sections = sections .. F[70](states[index]) end -- StoredSpans.encodeSection
+            elseif n <= 74 then
+              F[74] = function(value, limits, states, hasLedger) -- StoredSpans.appendAll
+                local sections = ''
+                for index = 1, #limits do
+                  if limits[index].hasSpans then sections = sections .. F[70](states[index]) end -- StoredSpans.encodeSection
+                end
+                return sections == '' and value or F[71](value, sections, hasLedger) -- StoredSpans.append
               end
-              return sections == '' and value or F[71](value, sections, hasLedger) -- StoredSpans.append
-            end
-          end
-        elseif n <= 77 then
-          if n <= 75 then
-            F[75] = function(units, cost) -- WindowSpan.countSteps
-              local steps = cost == 1 and units or math.floor(units / cost + 0.5)
-              return steps > 65535 and 65535 or steps
+            else
+              F[75] = function(units, cost) -- WindowSpan.countSteps
+                local steps = cost == 1 and units or math.floor(units / cost + 0.5)
+                return steps > 65535 and 65535 or steps
+              end
             end
           elseif n <= 76 then
             F[76] = function(span, time2) -- stepsUpTo
@@ -2849,100 +2859,128 @@ if nextKey or list and list[commandAt] then
               local count = span.steps - math.ceil((span.last - time2) * (span.steps > 1 and span.steps - 1 or 1) / (span.last - span.first))
               return count > 0 and count or 0
             end
-          else
+          elseif n <= 77 then
             F[77] = function(span, count) -- unitsInSteps
               return count == 0 and 0 or count == span.steps and span.units or math.floor(span.units * count / span.steps)
             end
-          end
-        elseif n <= 78 then
-          F[78] = function(span, time2) -- WindowSpan.unitsUpTo
-            local count = F[76](span, time2) -- stepsUpTo
-            local units = F[77](span, count) -- unitsInSteps
-            return units
-          end
-        elseif n <= 79 then
-          F[79] = function(span, units) -- WindowSpan.timeOfUnit
-            if units == 1 and span.steps > 1 then return span.first end
-            local step = math.min(math.ceil(units * span.steps / span.units), span.steps)
-            local reachedUnits = F[77](span, step) -- unitsInSteps
-            if reachedUnits < units then step = step + 1 end
-            local time2 = span.last - math.floor((span.steps - step) * (span.last - span.first) / (span.steps > 1 and span.steps - 1 or 1))
-            local reachedSteps = F[76](span, time2) -- stepsUpTo
-            return reachedSteps < step and time2 + 1 or time2
-          end
-        else
-          F[80] = function(span, time2, given) -- WindowSpan.cut
-            local passed = F[78](span, time2) -- WindowSpan.unitsUpTo
-            local units = span.units - passed - given
-            local steps = math.min(span.steps - F[76](span, time2), units) -- stepsUpTo
-            local first = passed > 0 and F[79](span, passed + 1) or span.first -- WindowSpan.timeOfUnit
-            return { first = first, last = span.last, units = units, steps = steps }
-          end
-        end
-      elseif n <= 91 then
-        if n <= 85 then
-          if n <= 82 then
-            if n <= 81 then
-              F[81] = function(limit) -- maxUnits
-                local exact = math.floor(2 ^ 52 / limit.rate)
-                local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
-                return math.max(limit.capacity, math.min(exact, inTime))
-              end
-            else
-              F[82] = function(limit, state, units) -- charge
-                local used = F[19](limit, state) -- consumedOfBucket
-                local charged = math.min(units, math.min(2 * limit.capacity, F[81](limit)) - used) -- maxUnits
-                if charged > 0 then
-                  F[18](limit, state, charged) -- takeFromBucket
-                  local ceiling = math.max(used + charged, limit.capacity)
-                  state[2] = ceiling * limit.rate + state[2] % limit.rate
-                end
-              end
+          else
+            F[78] = function(span, time2) -- WindowSpan.unitsUpTo
+              local count = F[76](span, time2) -- stepsUpTo
+              local units = F[77](span, count) -- unitsInSteps
+              return units
             end
-          elseif n <= 83 then
-            F[83] = function(limit, state, cost) -- TokenBucket.waitForSlot
-              local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
-              local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
-              return math.max(delayUs - leadUs, 0)
+          end
+        elseif n <= 81 then
+          if n <= 79 then
+            F[79] = function(span, units) -- WindowSpan.timeOfUnit
+              if units == 1 and span.steps > 1 then return span.first end
+              local step = math.min(math.ceil(units * span.steps / span.units), span.steps)
+              local reachedUnits = F[77](span, step) -- unitsInSteps
+              if reachedUnits < units then step = step + 1 end
+              local time2 = span.last - math.floor((span.steps - step) * (span.last - span.first) / (span.steps > 1 and span.steps - 1 or 1))
+              local reachedSteps = F[76](span, time2) -- stepsUpTo
+              return reachedSteps < step and time2 + 1 or time2
             end
-          elseif n <= 84 then
-            F[84] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
-              local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
-              local before = F[19](limit, state) -- consumedOfBucket
-              local units = math.ceil(level)
-              F[82](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
-              local taken = F[19](limit, state) - before -- consumedOfBucket
-              state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
-              return taken
+          elseif n <= 80 then
+            F[80] = function(span, time2, given) -- WindowSpan.cut
+              local passed = F[78](span, time2) -- WindowSpan.unitsUpTo
+              local units = span.units - passed - given
+              local steps = math.min(span.steps - F[76](span, time2), units) -- stepsUpTo
+              local first = passed > 0 and F[79](span, passed + 1) or span.first -- WindowSpan.timeOfUnit
+              return { first = first, last = span.last, units = units, steps = steps }
             end
           else
-            F[85] = function(_limit, state) -- WindowCount.consumed
+            F[81] = function(limit, state) -- ceilingOf
+              return math.max((state[2] - state[2] % limit.rate) / limit.rate, limit.capacity)
+            end
+          end
+        elseif n <= 82 then
+          F[82] = function(limit) -- maxUnits
+            local exact = math.floor(2 ^ 52 / limit.rate)
+            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
+            return math.max(limit.capacity, math.min(exact, inTime))
+          end
+        elseif n <= 83 then
+          F[83] = function(limit, state, fullAt, ticks, maxUsed) -- writeFullAt
+            local level = ((fullAt - now) * limit.rate + ticks) / limit.periodUs
+            local peak = math.ceil(level)
+            state[1] = fullAt
+            state[2] = (peak < maxUsed and peak or maxUsed) * limit.rate + ticks
+          end
+        else
+          F[84] = function(limit, state, units) -- charge
+            local used = F[19](limit, state) -- consumedOfBucket
+            local charged = math.min(units, math.min(2 * limit.capacity, F[82](limit)) - used) -- maxUnits
+            if charged > 0 then
+              F[18](limit, state, charged) -- takeFromBucket
+              F[83](limit, state, state[1], state[2] % limit.rate, used + charged) -- writeFullAt
+            end
+          end
+        end
+      elseif n <= 96 then
+        if n <= 90 then
+          if n <= 87 then
+            if n <= 85 then
+              F[85] = function(limit, state, cost) -- TokenBucket.waitForSlot
+                local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
+                local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
+                return math.max(delayUs - leadUs, 0)
+              end
+            elseif n <= 86 then
+              F[86] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+                local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
+                local before = F[19](limit, state) -- consumedOfBucket
+                local units = math.ceil(level)
+                F[84](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
+                local taken = F[19](limit, state) - before -- consumedOfBucket
+                state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
+                return taken
+              end
+            else
+              F[87] = function(limit, state) -- TokenBucket.levelOf
+                local level = ((state[1] - now) * limit.rate + state[2] % limit.rate) / limit.periodUs
+                return math.min(level, F[81](limit, state)) -- ceilingOf
+              end
+            end
+          elseif n <= 88 then
+            F[88] = function(limit, state, capacity) -- TokenBucket.excessOver
+              return math.max((state[2] - state[2] % limit.rate) / limit.rate - capacity, 0)
+            end
+          elseif n <= 89 then
+            F[89] = function(limit, state, level) -- TokenBucket.setLevel
+              local units = math.min(math.ceil(level), limit.capacity)
+              F[18](limit, state, units) -- takeFromBucket
+              local refilled = math.max(units - level, 0)
+              state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
+            end
+          else
+            F[90] = function(_limit, state) -- WindowCount.consumed
               return state[2]
             end
           end
-        elseif n <= 88 then
-          if n <= 86 then
-            F[86] = function(_limit, state, units) -- WindowCount.take
+        elseif n <= 93 then
+          if n <= 91 then
+            F[91] = function(_limit, state, units) -- WindowCount.take
               state[2] = state[2] + units
             end
-          elseif n <= 87 then
-            F[87] = function(_limit, state, units) -- WindowCount.charge
+          elseif n <= 92 then
+            F[92] = function(_limit, state, units) -- WindowCount.charge
               local capped = math.min(state[2] + units, 4000000000000000)
               state[2] = math.max(state[2], capped)
             end
           else
-            F[88] = function(state, units) -- WindowCount.takeUpTo
+            F[93] = function(state, units) -- WindowCount.takeUpTo
               local added = math.max(math.min(units, 4000000000000000 - state[2]), 0)
               state[2] = state[2] + added
               return added
             end
           end
-        elseif n <= 89 then
-          F[89] = function(_limit, state, units, takenAt) -- WindowCount.give
+        elseif n <= 94 then
+          F[94] = function(_limit, state, units, takenAt) -- WindowCount.give
             if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
           end
-        elseif n <= 90 then
-          F[90] = function(limit) -- Algorithms.newState
+        elseif n <= 95 then
+          F[95] = function(limit) -- Algorithms.newState
             local count = limit.algorithm.width
             local numbers = { nil, nil, nil, nil }
             for index = 1, count do
@@ -2952,7 +2990,7 @@ if nextKey or list and list[commandAt] then
             return numbers
           end
         else
-          F[91] = function(state) -- Algorithms.copyState
+          F[96] = function(state) -- Algorithms.copyState
             local copy = {}
             for name, value in pairs(state) do
               copy[name] = value
@@ -2960,17 +2998,17 @@ if nextKey or list and list[commandAt] then
             return copy
           end
         end
-      elseif n <= 96 then
-        if n <= 93 then
-          if n <= 92 then
-            F[92] = function(name) -- Entries.delete
+      elseif n <= 102 then
+        if n <= 99 then
+          if n <= 97 then
+            F[97] = function(name) -- Entries.delete
               if call('EXISTS', name) == 1 then call('DEL', name) end
             end
-          else
-            F[93] = function(parts, permitId, hasOnlyPermits) -- Extend.run
+          elseif n <= 98 then
+            F[98] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[109](part.position, permitId) -- Permits.extend
+                holdsPermit[part] = F[115](part.position, permitId) -- Permits.extend
               end
               local outcome = 0
               for _2, part in ipairs(parts) do
@@ -3026,7 +3064,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[115](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[121](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -3120,7 +3158,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[114](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[120](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -3140,27 +3178,27 @@ if nextKey or list and list[commandAt] then
               end
               F[20](parts) -- Answers.pushStates
             end
-          end
-        elseif n <= 94 then
-          F[94] = function(key) -- Holds.list
-            local entries, holds = key.ledger and key.ledger.entries or '', {}
-            for offset = 1, #entries, 40 do
-              local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
-              if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
+          else
+            F[99] = function(key) -- Holds.list
+              local entries, holds = key.ledger and key.ledger.entries or '', {}
+              for offset = 1, #entries, 40 do
+                local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
+                if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
+              end
+              return holds
             end
-            return holds
           end
-        elseif n <= 95 then
-          F[95] = function(key, since) -- Holds.heldUnits
+        elseif n <= 100 then
+          F[100] = function(key, since) -- Holds.heldUnits
             if not key.ledger then return 0 end
             local total = 0
-            for _2, hold in ipairs(F[94](key)) do -- Holds.list
+            for _2, hold in ipairs(F[99](key)) do -- Holds.list
               if not since or hold.periodStart >= since then total = total + hold.units end
             end
             return total
           end
-        else
-          F[96] = function(key, offset) -- readStates
+        elseif n <= 101 then
+          F[101] = function(key, offset) -- readStates
             local limits, value = key.policy.limits, key.value
             local states = { nil }
             for index = 1, #limits do
@@ -3176,16 +3214,14 @@ if nextKey or list and list[commandAt] then
             if states and key.policy.hasSpans then F[73](limits, states, key.trailer) end -- StoredSpans.readAll
             return states, offset
           end
-        end
-      elseif n <= 99 then
-        if n <= 97 then
-          F[97] = function(key) -- readUnusualValue
+        else
+          F[102] = function(key) -- readUnusualValue
             local policy, value = key.policy, key.value
             local rulesAt
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[153](key) -- readBlockAndInactive
+                offset = F[163](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -3196,7 +3232,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[152](key).choice = choice -- unshare
+              F[162](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -3204,41 +3240,69 @@ if nextKey or list and list[commandAt] then
             local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
             local states, ledgerAt
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-              states, ledgerAt = F[96](key, statesAt) -- readStates
+              states, ledgerAt = F[101](key, statesAt) -- readStates
             else
-              states, ledgerAt = F[134](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[142](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
             if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
             return true
           end
-        elseif n <= 98 then
-          F[98] = function(limit, state, units) -- unitsToTake
+        end
+      elseif n <= 105 then
+        if n <= 103 then
+          F[103] = function(limit, state, units) -- unitsToTake
             if not (limit.isSoft and limit.isTokenBucket) then return units end
             local left = limit.capacity - limit.algorithm.consumed(limit, state)
             return math.min(units, math.max(left, 0))
           end
+        elseif n <= 104 then
+          F[104] = function(key, units) -- KeyState.chargeInactive
+            if key.metadata.inactiveUntil > 0 then
+              repeat
+                local metadata = key.metadata
+                if units == 0 or not (metadata.inactive or find(metadata.inactiveText, '[tl]b,')) then break end
+                F[188](key.policy) -- Rules.nameLimits
+                local counts, isAnyCharged = F[164](key), false -- Metadata.loadInactive
+                for _2, count in ipairs(counts) do
+                  if F[143](count, key.limits) and F[134](count) then -- isLargerBucket, isInUse
+                    do
+                      local limit = count.limit
+                      if units > 0 or limit.isTokenBucket then
+                        local level = F[87](limit, count.state) + units -- TokenBucket.levelOf
+                        count.state = F[95](limit) -- Algorithms.newState
+                        F[89](limit, count.state, math.max(level, 0)) -- TokenBucket.setLevel
+                      end
+                    end
+                    isAnyCharged = true
+                  end
+                end
+                if isAnyCharged then F[155](metadata, F[141](counts, {})) end -- Counts.setInactive, findInactive
+              until true
+            end
+          end
         else
-          F[99] = function(key, units) -- KeyState.charge
+          F[105] = function(key, units) -- KeyState.charge
             for index, limit in ipairs(key.limits) do
               local state = key.states[index]
               limit.algorithm.advance(limit, state)
-              limit.algorithm.charge(limit, state, F[98](limit, state, units)) -- unitsToTake
+              limit.algorithm.charge(limit, state, F[103](limit, state, units)) -- unitsToTake
             end
+            F[104](key, units) -- KeyState.chargeInactive
           end
         end
-      elseif n <= 100 then
-        F[100] = function(key, index) -- KeyState.summarize
+      elseif n <= 106 then
+        F[106] = function(key, index) -- KeyState.summarize
           local limit, state = key.limits[index], key.states[index]
           return limit.hasSpans and { F[57](limit, state) } or state -- SlidingWindow.summarize
         end
-      elseif n <= 101 then
-        F[101] = function(count) -- Numbers.formatOf
+      elseif n <= 107 then
+        F[107] = function(count) -- Numbers.formatOf
           return '<' .. string.rep('d', count)
         end
       else
-        F[102] = function(key, action, id) -- advanceAndRun
+        F[108] = function(key, action, id) -- advanceAndRun
           local firstUnits, firstEnd = nil, 2 ^ 1024
           for index = 1, #key.limits do
             local limit, state = key.limits[index], key.states[index]
@@ -3251,15 +3315,15 @@ if nextKey or list and list[commandAt] then
           return firstUnits, firstEnd
         end
       end
-    elseif n <= 145 then
-      if n <= 123 then
-        if n <= 112 then
-          if n <= 107 then
-            if n <= 104 then
-              if n <= 103 then
-                F[103] = function(key, action, id) -- runOnInactive
+    elseif n <= 154 then
+      if n <= 131 then
+        if n <= 119 then
+          if n <= 113 then
+            if n <= 110 then
+              if n <= 109 then
+                F[109] = function(key, action, id) -- runOnInactive
                   local isHeld = false
-                  local inactive = F[154](key) -- Metadata.loadInactive
+                  local inactive = F[164](key) -- Metadata.loadInactive
                   for _2, count in ipairs(inactive) do
                     if count.limit.kind == 'concurrency' then
                       local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -3269,25 +3333,25 @@ if nextKey or list and list[commandAt] then
                   return isHeld
                 end
               else
-                F[104] = function(key, id) -- isHeldAnywhere
-                  local isHeld = key.policy.hasPermits and F[102](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
-                  if key.metadata.inactiveUntil > now and F[103](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+                F[110] = function(key, id) -- isHeldAnywhere
+                  local isHeld = key.policy.hasPermits and F[108](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+                  if key.metadata.inactiveUntil > now and F[109](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
                   return isHeld
                 end
               end
-            elseif n <= 105 then
-              F[105] = function(limit, state, id) -- releaseFromInactive
+            elseif n <= 111 then
+              F[111] = function(limit, state, id) -- releaseFromInactive
                 limit.algorithm.advance(limit, state)
                 return F[35](limit, state, id) -- Concurrency.release
               end
-            elseif n <= 106 then
-              F[106] = function(key, id) -- releaseEverywhere
-                local wasHeld = key.policy.hasPermits and F[102](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
-                if key.metadata.inactiveUntil > now and F[103](key, F[105], id) then return true end -- runOnInactive, releaseFromInactive
+            elseif n <= 112 then
+              F[112] = function(key, id) -- releaseEverywhere
+                local wasHeld = key.policy.hasPermits and F[108](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+                if key.metadata.inactiveUntil > now and F[109](key, F[111], id) then return true end -- runOnInactive, releaseFromInactive
                 return wasHeld
               end
             else
-              F[107] = function(key) -- advancesWithoutWrites
+              F[113] = function(key) -- advancesWithoutWrites
                 if not (key.metadata == key.policy.metadata) then return false end
                 local limits = key.policy.limits
                 for index = 1, #limits do
@@ -3297,25 +3361,25 @@ if nextKey or list and list[commandAt] then
                 return true
               end
             end
-          elseif n <= 109 then
-            if n <= 108 then
-              F[108] = function(key, id) -- Permits.find
-                local units, ends = F[102](key, F[34], id) -- advanceAndRun, Concurrency.find
+          elseif n <= 116 then
+            if n <= 114 then
+              F[114] = function(key, id) -- Permits.find
+                local units, ends = F[108](key, F[34], id) -- advanceAndRun, Concurrency.find
                 return units and { units = units, ends = ends }
               end
+            elseif n <= 115 then
+              F[115] = function(position, id) -- Permits.extend
+                if not F[110](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+                return F[108](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+              end
             else
-              F[109] = function(position, id) -- Permits.extend
-                if not F[104](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-                return F[102](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+              F[116] = function(position, ttlUs, request, hash) -- Records.fromArguments
+                if not position then return nil end
+                return { position = position, ttlUs = ttlUs, request = request, hash = hash }
               end
             end
-          elseif n <= 110 then
-            F[110] = function(position, ttlUs, request, hash) -- Records.fromArguments
-              if not position then return nil end
-              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
-            end
-          elseif n <= 111 then
-            F[111] = function(position) -- Records.read
+          elseif n <= 117 then
+            F[117] = function(position) -- Records.read
               local value = values[position]
               if not value then return nil end
               local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
@@ -3326,346 +3390,347 @@ if nextKey or list and list[commandAt] then
               if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
               return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
             end
-          else
-            F[112] = function(record) -- Records.isRefund
+          elseif n <= 118 then
+            F[118] = function(record) -- Records.isRefund
               return string.sub(record.request, 1, 1) == '-'
             end
+          else
+            F[119] = function(position, value, ttlUs) -- Records.store
+              values[position] = value
+              call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+            end
           end
-        elseif n <= 117 then
-          if n <= 114 then
-            if n <= 113 then
-              F[113] = function(position, value, ttlUs) -- Records.store
-                values[position] = value
-                call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+        elseif n <= 125 then
+          if n <= 122 then
+            if n <= 120 then
+              F[120] = function(position, status, ends) -- Records.setStatusAndEnd
+                local rest = string.sub(values[position], 10)
+                F[119](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+              end
+            elseif n <= 121 then
+              F[121] = function(parts) -- indexByKeyName
+                local byName = {}
+                for _2, part in ipairs(parts) do
+                  byName[KEYS[part.position]] = part
+                end
+                return byName
               end
             else
-              F[114] = function(position, status, ends) -- Records.setStatusAndEnd
-                local rest = string.sub(values[position], 10)
-                F[113](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
-              end
-            end
-          elseif n <= 115 then
-            F[115] = function(parts) -- indexByKeyName
-              local byName = {}
-              for _2, part in ipairs(parts) do
-                byName[KEYS[part.position]] = part
-              end
-              return byName
-            end
-          elseif n <= 116 then
-            F[116] = function(parts, permitId, tombstone) -- Settle.run
-              local isDone = false
-              for index = 1, #parts do
-                local position = parts[index].recordPosition
-                if position then
-                  local isFound
-                  repeat
-                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+              F[122] = function(parts, permitId, tombstone) -- Settle.run
+                local isDone = false
+                for index = 1, #parts do
+                  local position = parts[index].recordPosition
+                  if position then
+                    local isFound
                     repeat
-                      local value = values[position]
-                      if not value then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      repeat
+                        local value = values[position]
+                        if not value then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                        if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        local missingBytes = partsAt + partsBytes - (#value + 1)
+                        if missingBytes % 8 ~= 0 then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        if missingBytes ~= 0 then partsAt = #value + 1 end
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                      until true
+                      if not record or record_status == 'U' then
+                        isFound = false
                         break
                       end
-                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      local missingBytes = partsAt + partsBytes - (#value + 1)
-                      if missingBytes % 8 ~= 0 then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      if missingBytes ~= 0 then partsAt = #value + 1 end
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                    until true
-                    if not record or record_status == 'U' then
-                      isFound = false
-                      break
-                    end
-                    local isOpen, hasReserved = record_status == 'A', false
-                    local index2, offset = 1, record_partsAt
-                    while offset <= #record_value do
-                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                      local answerAt = afterFlags - 8
-                      local recorded_nextAt = answerAt + 8 * count
-                      if flags % 2 >= 1 then
-                        hasReserved = true
-                        local part
-                        repeat
-                          local likely = parts[index2]
-                          if likely and KEYS[likely.position] == keyName then
-                            part = likely
-                            break
-                          end
-                          parts.byKeyName = parts.byKeyName or F[115](parts) -- indexByKeyName
-                          part = parts.byKeyName[keyName]
-                        until true
-                        if part and isOpen then
+                      local isOpen, hasReserved = record_status == 'A', false
+                      local index2, offset = 1, record_partsAt
+                      while offset <= #record_value do
+                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                        local answerAt = afterFlags - 8
+                        local recorded_nextAt = answerAt + 8 * count
+                        if flags % 2 >= 1 then
+                          hasReserved = true
+                          local part
                           repeat
-                            if not (flags % 16 >= 8) then break end
-                            local position2 = part.position
-                            local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                            changed[position2] = key
-                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
-                            local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
-                            do
-                              local addedUnits = -cost
-                              local ledger = key.ledger or F[16](key) -- Ledger.open
-                              local entries, isHeld
-                              repeat
-                                local entries2 = ledger.entries
-                                local ownEnd = record_ends + -record_ends % record_ttlUs
-                                local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                for offset2 = 1, #entries2, 40 do
-                                  local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                  local isHold = name == '        '
-                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                    ownUnits = ownUnits + units
-                                  elseif not isHold or ends > now then
-                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                    otherHolds = otherHolds + (isHold and 1 or 0)
-                                  end
-                                end
-                                if ownUnits <= 0 or otherHolds >= 128 then
-                                  entries, isHeld = kept, false
-                                  break
-                                end
-                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                              until true
-                              ledger.entries = entries
-                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                            end
-                          until true
-                          repeat
-                            local trueCost = part.cost
-                            if not trueCost or trueCost == cost then break end
-                            local position2 = part.position
-                            local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                            changed[position2] = key
-                            if trueCost > cost then
-                              F[99](key, trueCost - cost) -- KeyState.charge
+                            local likely = parts[index2]
+                            if likely and KEYS[likely.position] == keyName then
+                              part = likely
                               break
                             end
-                            local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                            parts.byKeyName = parts.byKeyName or F[121](parts) -- indexByKeyName
+                            part = parts.byKeyName[keyName]
+                          until true
+                          if part and isOpen then
                             repeat
-                              local policy = key.policy
-                              local marks, lacking
-                              repeat
-                                if rules ~= policy.rules then
-                                  local marks2, lacking2
-                                  repeat
-                                    local zeros = string.rep('\000', 512)
-                                    local oldCounts = F[139](rules .. '|' .. zeros, 1, '', '') -- Counts.decode
-                                    if not oldCounts then
-                                      marks2, lacking2 = nil
-                                      break
-                                    end
-                                    local oldLimits, oldWidth = {}, 0
-                                    for index3, count2 in ipairs(oldCounts) do
-                                      oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
-                                    end
-                                    local oldMarks, oldLacking
-                                    repeat
-                                      local marks3 = { nil }
-                                      if flags % 4 >= 2 then
-                                        local lacking3 = {}
-                                        for index3 = 1, #oldLimits do
-                                          local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
-                                          marks3[index3], lacking3[index3] = mark, cost - units
-                                        end
-                                        oldMarks, oldLacking = marks3, lacking3
-                                        break
-                                      end
-                                      local countBefore = 1
-                                      for index3 = 1, #oldLimits do
-                                        local algorithm = oldLimits[index3].algorithm
-                                        marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                        countBefore = countBefore + algorithm.width
-                                      end
-                                      oldMarks, oldLacking = marks3, nil
-                                    until true
-                                    F[178](policy) -- Rules.nameLimits
-                                    local kept = F[186](oldCounts, policy.limits) -- SameLimit.keptCounts
-                                    local marks3, lacking3 = {}, {}
-                                    for index3, limit in ipairs(policy.limits) do
-                                      local count2 = kept[index3]
-                                      if count2 then
-                                        marks3[index3] = F[161](count2.limit, oldMarks[count2.index], limit) -- carryMark
-                                        lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
-                                      else
-                                        marks3[index3], lacking3[index3] = 0, cost
-                                      end
-                                    end
-                                    marks2, lacking2 = marks3, lacking3
-                                  until true
-                                  marks, lacking = marks2, lacking2
-                                  break
-                                end
-                                local marks2, lacking2
+                              if not (flags % 16 >= 8) then break end
+                              local position2 = part.position
+                              local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                              changed[position2] = key
+                              if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
+                              local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
+                              do
+                                local addedUnits = -cost
+                                local ledger = key.ledger or F[16](key) -- Ledger.open
+                                local entries, isHeld
                                 repeat
-                                  local limits = policy.limits
-                                  local width = policy.width
-                                  local marks3 = { nil }
-                                  if flags % 4 >= 2 then
-                                    local lacking3 = {}
-                                    for index3 = 1, #limits do
-                                      local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
-                                      marks3[index3], lacking3[index3] = mark, cost - units
+                                  local entries2 = ledger.entries
+                                  local ownEnd = record_ends + -record_ends % record_ttlUs
+                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                  for offset2 = 1, #entries2, 40 do
+                                    local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                    local isHold = name == '        '
+                                    if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                      ownUnits = ownUnits + units
+                                    elseif not isHold or ends > now then
+                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                      otherHolds = otherHolds + (isHold and 1 or 0)
                                     end
-                                    marks2, lacking2 = marks3, lacking3
+                                  end
+                                  if ownUnits <= 0 or otherHolds >= 128 then
+                                    entries, isHeld = kept, false
                                     break
                                   end
-                                  local countBefore = 1
-                                  for index3 = 1, #limits do
-                                    local algorithm = limits[index3].algorithm
-                                    marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                    countBefore = countBefore + algorithm.width
-                                  end
-                                  marks2, lacking2 = marks3, nil
+                                  entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
                                 until true
-                                marks, lacking = marks2, lacking2
-                              until true
-                              if not marks then
-                                receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                                ledger.entries = entries
+                                if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                              end
+                            until true
+                            repeat
+                              local trueCost = part.cost
+                              if not trueCost or trueCost == cost then break end
+                              local position2 = part.position
+                              local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                              changed[position2] = key
+                              if trueCost > cost then
+                                F[105](key, trueCost - cost) -- KeyState.charge
                                 break
                               end
-                              receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
-                            until true
-                            if receipt then
+                              local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
                               repeat
-                                local units = cost - trueCost
-                                local ledger = key.ledger and F[16](key) -- Ledger.open
-                                if ledger and receipt_takenAt <= ledger.resetAt then break end
-                                for index3 = 1, #key.limits do
-                                  local limit, state = key.limits[index3], key.states[index3]
-                                  local given = receipt_lacking and units - receipt_lacking[index3] or units
-                                  local mark = receipt_marks and receipt_marks[index3]
-                                  limit.algorithm.advance(limit, state)
-                                  if given > 0 and ledger and limit.isTokenBucket then
-                                    do
-                                      local limit2, state2 = key.limits[index3], key.states[index3]
-                                      local refunds = key.ledger.refunds and key.ledger.refunds[index3]
-                                      local fullAt = state2[1] > now and state2[1] or now
-                                      local newestMark = refunds and F[164](refunds, fullAt) or fullAt -- Refunds.positionOf
-                                      local returnsAt
+                                local policy = key.policy
+                                local marks, lacking
+                                repeat
+                                  if rules ~= policy.rules then
+                                    local marks2, lacking2
+                                    repeat
+                                      local zeros = string.rep('\000', 512)
+                                      local oldCounts = F[148](rules .. '|' .. zeros, 1, '', '') -- Counts.decode
+                                      if not oldCounts then
+                                        marks2, lacking2 = nil
+                                        break
+                                      end
+                                      local oldLimits, oldWidth = {}, 0
+                                      for index3, count2 in ipairs(oldCounts) do
+                                        oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
+                                      end
+                                      local oldMarks, oldLacking
                                       repeat
-                                        if mark and refunds then
-                                          local instant = mark - refunds.baseSum
-                                          for index4, refundPosition in ipairs(refunds.positions) do
-                                            if refundPosition > mark then break end
-                                            instant = instant - refunds.sizes[index4]
+                                        local marks3 = { nil }
+                                        if flags % 4 >= 2 then
+                                          local lacking3 = {}
+                                          for index3 = 1, #oldLimits do
+                                            local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
+                                            marks3[index3], lacking3[index3] = mark, cost - units
                                           end
-                                          returnsAt = instant
+                                          oldMarks, oldLacking = marks3, lacking3
                                           break
                                         end
-                                        returnsAt = mark or receipt_takenAt
+                                        local countBefore = 1
+                                        for index3 = 1, #oldLimits do
+                                          local algorithm = oldLimits[index3].algorithm
+                                          marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                          countBefore = countBefore + algorithm.width
+                                        end
+                                        oldMarks, oldLacking = marks3, nil
                                       until true
-                                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                                      if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                                        local hasMark = mark and mark ~= 2 ^ 1024
-                                        key.ledger.refunds = key.ledger.refunds or F[168](key, '') -- Refunds.decode
-                                        do
-                                          local refunds2 = key.ledger.refunds[index3]
-                                          local position3 = hasMark and mark or newestMark - givenUs
-                                          local positions, sizes = refunds2.positions, refunds2.sizes
-                                          local index4 = 1
-                                          while positions[index4] and positions[index4] <= position3 do
-                                            index4 = index4 + 1
+                                      F[188](policy) -- Rules.nameLimits
+                                      local kept = F[197](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                      local marks3, lacking3 = {}, {}
+                                      for index3, limit in ipairs(policy.limits) do
+                                        local count2 = kept[index3]
+                                        if count2 then
+                                          marks3[index3] = F[171](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                          lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
+                                        else
+                                          marks3[index3], lacking3[index3] = 0, cost
+                                        end
+                                      end
+                                      marks2, lacking2 = marks3, lacking3
+                                    until true
+                                    marks, lacking = marks2, lacking2
+                                    break
+                                  end
+                                  local marks2, lacking2
+                                  repeat
+                                    local limits = policy.limits
+                                    local width = policy.width
+                                    local marks3 = { nil }
+                                    if flags % 4 >= 2 then
+                                      local lacking3 = {}
+                                      for index3 = 1, #limits do
+                                        local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
+                                        marks3[index3], lacking3[index3] = mark, cost - units
+                                      end
+                                      marks2, lacking2 = marks3, lacking3
+                                      break
+                                    end
+                                    local countBefore = 1
+                                    for index3 = 1, #limits do
+                                      local algorithm = limits[index3].algorithm
+                                      marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                      countBefore = countBefore + algorithm.width
+                                    end
+                                    marks2, lacking2 = marks3, nil
+                                  until true
+                                  marks, lacking = marks2, lacking2
+                                until true
+                                if not marks then
+                                  receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                                  break
+                                end
+                                receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
+                              until true
+                              if receipt then
+                                repeat
+                                  local units = cost - trueCost
+                                  local ledger = key.ledger and F[16](key) -- Ledger.open
+                                  if ledger and receipt_takenAt <= ledger.resetAt then break end
+                                  for index3 = 1, #key.limits do
+                                    local limit, state = key.limits[index3], key.states[index3]
+                                    local given = receipt_lacking and units - receipt_lacking[index3] or units
+                                    local mark = receipt_marks and receipt_marks[index3]
+                                    limit.algorithm.advance(limit, state)
+                                    if given > 0 and ledger and limit.isTokenBucket then
+                                      do
+                                        local limit2, state2 = key.limits[index3], key.states[index3]
+                                        local refunds = key.ledger.refunds and key.ledger.refunds[index3]
+                                        local fullAt = state2[1] > now and state2[1] or now
+                                        local newestMark = refunds and F[174](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                        local returnsAt
+                                        repeat
+                                          if mark and refunds then
+                                            local instant = mark - refunds.baseSum
+                                            for index4, refundPosition in ipairs(refunds.positions) do
+                                              if refundPosition > mark then break end
+                                              instant = instant - refunds.sizes[index4]
+                                            end
+                                            returnsAt = instant
+                                            break
                                           end
-                                          table.insert(positions, index4, position3)
-                                          table.insert(sizes, index4, givenUs)
-                                          while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                                            refunds2.baseSum = refunds2.baseSum + sizes[1]
-                                            table.remove(positions, 1)
-                                            table.remove(sizes, 1)
-                                          end
-                                          if #positions > 64 then
-                                            do
-                                              local nearest = 2
-                                              for index5 = 3, #positions do
-                                                if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
+                                          returnsAt = mark or receipt_takenAt
+                                        until true
+                                        local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                                        if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                                          local hasMark = mark and mark ~= 2 ^ 1024
+                                          key.ledger.refunds = key.ledger.refunds or F[178](key, '') -- Refunds.decode
+                                          do
+                                            local refunds2 = key.ledger.refunds[index3]
+                                            local position3 = hasMark and mark or newestMark - givenUs
+                                            local positions, sizes = refunds2.positions, refunds2.sizes
+                                            local index4 = 1
+                                            while positions[index4] and positions[index4] <= position3 do
+                                              index4 = index4 + 1
+                                            end
+                                            table.insert(positions, index4, position3)
+                                            table.insert(sizes, index4, givenUs)
+                                            while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                                              refunds2.baseSum = refunds2.baseSum + sizes[1]
+                                              table.remove(positions, 1)
+                                              table.remove(sizes, 1)
+                                            end
+                                            if #positions > 64 then
+                                              do
+                                                local nearest = 2
+                                                for index5 = 3, #positions do
+                                                  if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
+                                                end
+                                                sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                                                table.remove(positions, nearest)
+                                                table.remove(sizes, nearest)
                                               end
-                                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                                              table.remove(positions, nearest)
-                                              table.remove(sizes, nearest)
                                             end
                                           end
                                         end
                                       end
-                                    end
-                                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
-                                end
-                              until true
-                            end
-                          until true
+                                    elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
+                                  end
+                                  F[104](key, -units) -- KeyState.chargeInactive
+                                until true
+                              end
+                            until true
+                          end
                         end
+                        index2, offset = index2 + 1, recorded_nextAt
                       end
-                      index2, offset = index2 + 1, recorded_nextAt
+                      if hasReserved and isOpen then
+                        values[position] = 'S' .. string.sub(values[position], 2)
+                        call('SETRANGE', KEYS[position], '0', 'S')
+                      end
+                      isFound = hasReserved
+                    until true
+                    isDone = isDone or isFound
+                  end
+                end
+                for index = 1, #parts do
+                  local isReleased
+                  repeat
+                    local position = parts[index].position
+                    local key = F[21](position) -- Keys.forPeek
+                    local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
+                    if not canHoldPermits then
+                      isReleased = false
+                      break
                     end
-                    if hasReserved and isOpen then
-                      values[position] = 'S' .. string.sub(values[position], 2)
-                      call('SETRANGE', KEYS[position], '0', 'S')
+                    if key.policy.hasPermits and F[113](key) then -- advancesWithoutWrites
+                      local isReleased2 = F[108](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+                      if isReleased2 then
+                        do
+                          local limits = key.limits
+                          for index2 = 1, #limits do
+                            if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
+                          end
+                        end
+                        changed[position] = key
+                      end
+                      isReleased = isReleased2
+                      break
                     end
-                    isFound = hasReserved
+                    if not F[110](key, permitId) then -- isHeldAnywhere
+                      isReleased = false
+                      break
+                    end
+                    isReleased = F[112](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
                   until true
-                  isDone = isDone or isFound
+                  isDone = isDone or isReleased
                 end
-              end
-              for index = 1, #parts do
-                local isReleased
-                repeat
-                  local position = parts[index].position
-                  local key = F[21](position) -- Keys.forPeek
-                  local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
-                  if not canHoldPermits then
-                    isReleased = false
-                    break
+                if tombstone and not isDone then
+                  for _2, part in ipairs(parts) do
+                    local position = part.recordPosition
+                    if position and not F[117](position) and not F[124](position) then F[119](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
                   end
-                  if key.policy.hasPermits and F[107](key) then -- advancesWithoutWrites
-                    local isReleased2 = F[102](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
-                    if isReleased2 then
-                      do
-                        local limits = key.limits
-                        for index2 = 1, #limits do
-                          if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
-                        end
-                      end
-                      changed[position] = key
-                    end
-                    isReleased = isReleased2
-                    break
-                  end
-                  if not F[104](key, permitId) then -- isHeldAnywhere
-                    isReleased = false
-                    break
-                  end
-                  isReleased = F[106](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
-                until true
-                isDone = isDone or isReleased
-              end
-              if tombstone and not isDone then
-                for _2, part in ipairs(parts) do
-                  local position = part.recordPosition
-                  if position and not F[111](position) and not F[118](position) then F[113](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
                 end
+                do
+                  local item = isDone and 1 or 0
+                  length = length + 1
+                  items[length] = item
+                end
+                F[20](parts) -- Answers.pushStates
               end
-              do
-                local item = isDone and 1 or 0
-                length = length + 1
-                items[length] = item
-              end
-              F[20](parts) -- Answers.pushStates
             end
-          else
-            F[117] = function(limit, state, span, takesDebt) -- chargeSpan
+          elseif n <= 123 then
+            F[123] = function(limit, state, span, takesDebt) -- chargeSpan
               if limit.kind == 'bucket' then
-                return F[84](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+                return F[86](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
               elseif limit.kind == 'fixed-window' then
                 return F[38](limit, state, span) -- FixedWindow.chargeSpan
               elseif limit.kind == 'sliding-window' then
@@ -3675,21 +3740,19 @@ if nextKey or list and list[commandAt] then
               elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
               return 0
             end
-          end
-        elseif n <= 120 then
-          if n <= 118 then
-            F[118] = function(position) -- Tombstones.read
+          elseif n <= 124 then
+            F[124] = function(position) -- Tombstones.read
               local value = values[position]
               local tombstone = value and string.sub(value, 9)
               if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
               local ends = unpackNumbers('<d', value)
               return ends > now and tombstone or nil
             end
-          elseif n <= 119 then
-            F[119] = function(waiter, index, delay) -- yieldToOlder
+          else
+            F[125] = function(waiter, index, delay) -- yieldToOlder
               local yieldUs
               repeat
-                local oldest = F[159](waiter.queues[index]) -- readOldest
+                local oldest = F[169](waiter.queues[index]) -- readOldest
                 if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                   yieldUs = 0
                   break
@@ -3700,110 +3763,112 @@ if nextKey or list and list[commandAt] then
               if yieldUs == 0 then return delay end
               return { waitUs = yieldUs, waits = delay and delay.waits }
             end
-          else
-            F[120] = function(parts, delays) -- longestWait
+          end
+        elseif n <= 128 then
+          if n <= 126 then
+            F[126] = function(parts, delays) -- longestWait
               local longestUs = 0
               for index, part in ipairs(parts) do
                 if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
               end
               return longestUs
             end
-          end
-        elseif n <= 121 then
-          F[121] = function(parts, waiter) -- Waits.decide
-            local delays, hasSharedDenial = nil, false
-            for index = 1, #parts do
-              local part = parts[index]
-              local position = part.position
-              local key = changed[position] or F[3](position, false) -- KeyReader.read
-              changed[position] = key
-              local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-              if waiter and not (delay and delay.waitUs > 0) then delay = F[119](waiter, index, delay) end -- yieldToOlder
-              if delay then
-                delays = delays or {}
-                delays[index] = delay
-                hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
-              end
-            end
-            if not delays then return 0 end
-            if hasSharedDenial then
-              local byName, byPart = {}, {}
-              for index, part in ipairs(parts) do
+          elseif n <= 127 then
+            F[127] = function(parts, waiter) -- Waits.decide
+              local delays, hasSharedDenial = nil, false
+              for index = 1, #parts do
+                local part = parts[index]
                 local position = part.position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
-                local name = string.match(key.name, '({[^}]*})[^}]*$')
-                local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
-                caller.waitUs = math.max(caller.waitUs, delays[index] and delays[index].waitUs or 0)
-                caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
-                byName[name], byPart[index] = caller, caller
-              end
-              for index, part in ipairs(parts) do
-                local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                local waits = delays[index] and delays[index].waits
-                if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
-                  local cost = part.cost
-                  local isCertain = false
-                  for index2, limit in ipairs(key.limits) do
-                    if waits[index2] and not limit.isSoft then
-                      local addition
-                      repeat
-                        local limit2, state = key.limits[index2], key.states[index2]
-                        if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
-                          addition = nil
-                          break
-                        end
-                        local held = F[95](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
-                        if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
-                          addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
-                          break
-                        end
-                        if limit2.kind ~= 'sliding-window' then
-                          addition = nil
-                          break
-                        end
-                        local certainUnits = F[58](state, now - limit2.windowUs) -- SlidingWindow.unitsAfter
-                        if math.max(certainUnits - held, 0) + cost > limit2.capacity then
-                          addition = nil
-                          break
-                        end
-                        local windowStart = now - now % limit2.windowUs
-                        local spent = math.max(F[58](state, windowStart - 1) - held, 0) -- SlidingWindow.unitsAfter
-                        addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
-                      until true
-                      local total = addition and F[188](key, addition) -- Tallies.add
-                      if addition == nil or total > limit.capacity then isCertain = true end
-                    end
-                  end
-                  caller.hasCertainExcess = caller.hasCertainExcess or isCertain
-                end
-              end
-              for index, part in ipairs(parts) do
-                local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                local blockUs = key.policy.blockUs
-                if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
-                  local delay = delays[index] or { waitUs = 0 }
-                  delay.blockedUs = caller.blockedUs
-                  if blockUs > 0 and caller.hasCertainExcess then
-                    F[156](key, blockUs) -- Metadata.block
-                    delay.blockedUs = blockUs
-                  end
-                  delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+                local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
+                if waiter and not (delay and delay.waitUs > 0) then delay = F[125](waiter, index, delay) end -- yieldToOlder
+                if delay then
+                  delays = delays or {}
                   delays[index] = delay
+                  hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
                 end
               end
+              if not delays then return 0 end
+              if hasSharedDenial then
+                local byName, byPart = {}, {}
+                for index, part in ipairs(parts) do
+                  local position = part.position
+                  local key = changed[position] or F[3](position, false) -- KeyReader.read
+                  changed[position] = key
+                  local name = string.match(key.name, '({[^}]*})[^}]*$')
+                  local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
+                  caller.waitUs = math.max(caller.waitUs, delays[index] and delays[index].waitUs or 0)
+                  caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
+                  byName[name], byPart[index] = caller, caller
+                end
+                for index, part in ipairs(parts) do
+                  local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                  local waits = delays[index] and delays[index].waits
+                  if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
+                    local cost = part.cost
+                    local isCertain = false
+                    for index2, limit in ipairs(key.limits) do
+                      if waits[index2] and not limit.isSoft then
+                        local addition
+                        repeat
+                          local limit2, state = key.limits[index2], key.states[index2]
+                          if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
+                            addition = nil
+                            break
+                          end
+                          local held = F[100](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                          if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
+                            addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
+                            break
+                          end
+                          if limit2.kind ~= 'sliding-window' then
+                            addition = nil
+                            break
+                          end
+                          local certainUnits = F[58](state, now - limit2.windowUs) -- SlidingWindow.unitsAfter
+                          if math.max(certainUnits - held, 0) + cost > limit2.capacity then
+                            addition = nil
+                            break
+                          end
+                          local windowStart = now - now % limit2.windowUs
+                          local spent = math.max(F[58](state, windowStart - 1) - held, 0) -- SlidingWindow.unitsAfter
+                          addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
+                        until true
+                        local total = addition and F[200](key, addition) -- Tallies.add
+                        if addition == nil or total > limit.capacity then isCertain = true end
+                      end
+                    end
+                    caller.hasCertainExcess = caller.hasCertainExcess or isCertain
+                  end
+                end
+                for index, part in ipairs(parts) do
+                  local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                  local blockUs = key.policy.blockUs
+                  if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
+                    local delay = delays[index] or { waitUs = 0 }
+                    delay.blockedUs = caller.blockedUs
+                    if blockUs > 0 and caller.hasCertainExcess then
+                      F[166](key, blockUs) -- Metadata.block
+                      delay.blockedUs = blockUs
+                    end
+                    delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+                    delays[index] = delay
+                  end
+                end
+              end
+              return F[126](parts, delays), delays -- longestWait
             end
-            return F[120](parts, delays), delays -- longestWait
-          end
-        elseif n <= 122 then
-          F[122] = function(parts) -- Answers.pushPeeks
-            for index = 1, #parts do
-              local key = F[21](parts[index].position) -- Keys.forPeek
-              F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
+          else
+            F[128] = function(parts) -- Answers.pushPeeks
+              for index = 1, #parts do
+                local key = F[21](parts[index].position) -- Keys.forPeek
+                F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
+              end
             end
           end
-        else
-          F[123] = function(key, heldUnits, choice) -- Answers.pushPrefix
+        elseif n <= 129 then
+          F[129] = function(key, heldUnits, choice) -- Answers.pushPrefix
             local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
             if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
               do
@@ -3813,194 +3878,201 @@ if nextKey or list and list[commandAt] then
               end
             end
           end
-        end
-      elseif n <= 134 then
-        if n <= 128 then
-          if n <= 125 then
-            if n <= 124 then
-              F[124] = function(status, instant, permit) -- pushRetryStatus
-                length = length + 1
-                items[length] = status
-                length = length + 1
-                items[length] = instant
-                do
-                  local item = permit and permit.units or 0
-                  length = length + 1
-                  items[length] = item
-                end
-                do
-                  local item = permit and permit.ends - now or 0
-                  length = length + 1
-                  items[length] = item
-                end
-              end
-            else
-              F[125] = function(parts, recordedParts, permitId) -- findRecordedPermit
-                local first, isLost = nil, false
-                for index = 1, math.min(#parts, #recordedParts) do
-                  local position = parts[index].position
-                  local hadPermit = recordedParts[index].flags % 8 >= 4
-                  if hadPermit and byKey[position].hasPermits then
-                    local permit = F[108](F[2](position), permitId) -- Permits.find, Keys.forChange
-                    first = permit and (not first or permit.ends < first.ends) and permit or first
-                    isLost = isLost or not permit
-                  end
-                end
-                return first, isLost
-              end
+        elseif n <= 130 then
+          F[130] = function(status, instant, permit) -- pushRetryStatus
+            length = length + 1
+            items[length] = status
+            length = length + 1
+            items[length] = instant
+            do
+              local item = permit and permit.units or 0
+              length = length + 1
+              items[length] = item
             end
-          elseif n <= 126 then
-            F[126] = function(parts, reference, permitId) -- Answers.repeatRecorded
-              local record
-              repeat
-                local position = reference.position
-                local value = values[position]
-                if not value then
-                  record = nil
-                  break
-                end
-                local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                  record = nil
-                  break
-                end
-                if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                  record = nil
-                  break
-                end
-                local missingBytes = partsAt + partsBytes - (#value + 1)
-                if missingBytes % 8 ~= 0 then
-                  record = nil
-                  break
-                end
-                if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-                record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
-              until true
-              if not record then return false end
-              if record.request ~= reference.request then
-                length = length + 1
-                items[length] = 2
-                return true
-              end
-              local parts2 = { nil }
-              local offset = record.partsAt
-              while offset <= #record.value do
-                local value = record.value
-                local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
-                local answerAt = afterFlags - 8
-                local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                parts2[#parts2 + 1], offset = part, part.nextAt
-              end
-              local permit, isPermitLost = nil, false
-              if permitId then permit, isPermitLost = F[125](parts, parts2, permitId) end -- findRecordedPermit
-              local isRevoked = record.status == 'U' or isPermitLost
-              local isAllowed = not isRevoked and record.status ~= 'D'
-              local hasSameLimits = record.hash == reference.hash
-              if hasSameLimits and not isRevoked then
-                F[124](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
-                for _2, part in ipairs(parts2) do
-                  for offset2 = part.answerAt, part.nextAt - 1, 8 do
-                    local number = unpackNumbers('<d', part.value, offset2)
-                    length = length + 1
-                    items[length] = number
-                  end
-                end
-              else
-                if isAllowed then
-                  F[124](4, record.answeredAt, permit) -- pushRetryStatus
-                else
-                  F[124](3, record.ends) -- pushRetryStatus
-                end
-                if F[112](record) then -- Records.isRefund
-                  F[20](parts) -- Answers.pushStates
-                else
-                  F[122](parts) -- Answers.pushPeeks
-                end
-              end
-              return true
-            end
-          elseif n <= 127 then
-            F[127] = function(parts, permitId) -- Answers.repeatHeld
-              local first = nil
-              for _2, part in ipairs(parts) do
-                if byKey[part.position].hasPermits then
-                  local permit = F[108](F[2](part.position), permitId) -- Permits.find, Keys.forChange
-                  first = permit and (not first or permit.ends < first.ends) and permit or first
-                end
-              end
-              if not first then return false end
-              F[124](5, now, first) -- pushRetryStatus
-              F[20](parts) -- Answers.pushStates
-              return true
-            end
-          else
-            F[128] = function(count) -- isInUse
-              return F[141](count) > now -- Counts.endOf
+            do
+              local item = permit and permit.ends - now or 0
+              length = length + 1
+              items[length] = item
             end
           end
-        elseif n <= 131 then
-          if n <= 129 then
-            F[129] = function(count, limit) -- overflows
-              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[142](count) > limit.capacity -- Counts.usedOf
+        else
+          F[131] = function(parts, recordedParts, permitId) -- findRecordedPermit
+            local first, isLost = nil, false
+            for index = 1, math.min(#parts, #recordedParts) do
+              local position = parts[index].position
+              local hadPermit = recordedParts[index].flags % 8 >= 4
+              if hadPermit and byKey[position].hasPermits then
+                local permit = F[114](F[2](position), permitId) -- Permits.find, Keys.forChange
+                first = permit and (not first or permit.ends < first.ends) and permit or first
+                isLost = isLost or not permit
+              end
             end
-          elseif n <= 130 then
-            F[130] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[180](count.limit, limit) -- SameLimit.hasSameFamily
+            return first, isLost
+          end
+        end
+      elseif n <= 142 then
+        if n <= 136 then
+          if n <= 133 then
+            if n <= 132 then
+              F[132] = function(parts, reference, permitId) -- Answers.repeatRecorded
+                local record
+                repeat
+                  local position = reference.position
+                  local value = values[position]
+                  if not value then
+                    record = nil
+                    break
+                  end
+                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                    record = nil
+                    break
+                  end
+                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                    record = nil
+                    break
+                  end
+                  local missingBytes = partsAt + partsBytes - (#value + 1)
+                  if missingBytes % 8 ~= 0 then
+                    record = nil
+                    break
+                  end
+                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+                until true
+                if not record then return false end
+                if record.request ~= reference.request then
+                  length = length + 1
+                  items[length] = 2
+                  return true
+                end
+                local parts2 = { nil }
+                local offset = record.partsAt
+                while offset <= #record.value do
+                  local value = record.value
+                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                  local answerAt = afterFlags - 8
+                  local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                  parts2[#parts2 + 1], offset = part, part.nextAt
+                end
+                local permit, isPermitLost = nil, false
+                if permitId then permit, isPermitLost = F[131](parts, parts2, permitId) end -- findRecordedPermit
+                local isRevoked = record.status == 'U' or isPermitLost
+                local isAllowed = not isRevoked and record.status ~= 'D'
+                local hasSameLimits = record.hash == reference.hash
+                if hasSameLimits and not isRevoked then
+                  F[130](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  for _2, part in ipairs(parts2) do
+                    for offset2 = part.answerAt, part.nextAt - 1, 8 do
+                      local number = unpackNumbers('<d', part.value, offset2)
+                      length = length + 1
+                      items[length] = number
+                    end
+                  end
+                else
+                  if isAllowed then
+                    F[130](4, record.answeredAt, permit) -- pushRetryStatus
+                  else
+                    F[130](3, record.ends) -- pushRetryStatus
+                  end
+                  if F[118](record) then -- Records.isRefund
+                    F[20](parts) -- Answers.pushStates
+                  else
+                    F[128](parts) -- Answers.pushPeeks
+                  end
+                end
+                return true
+              end
+            else
+              F[133] = function(parts, permitId) -- Answers.repeatHeld
+                local first = nil
+                for _2, part in ipairs(parts) do
+                  if byKey[part.position].hasPermits then
+                    local permit = F[114](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    first = permit and (not first or permit.ends < first.ends) and permit or first
+                  end
+                end
+                if not first then return false end
+                F[130](5, now, first) -- pushRetryStatus
+                F[20](parts) -- Answers.pushStates
+                return true
+              end
+            end
+          elseif n <= 134 then
+            F[134] = function(count) -- isInUse
+              return F[150](count) > now -- Counts.endOf
+            end
+          elseif n <= 135 then
+            F[135] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[88](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
             end
           else
-            F[131] = function(counts) -- fullestOf
+            F[136] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[190](count.limit, limit) -- SameLimit.hasSameFamily
+            end
+          end
+        elseif n <= 139 then
+          if n <= 137 then
+            F[137] = function(count) -- fullnessOf
+              return count.limit.kind == 'bucket' and F[87](count.limit, count.state) or F[151](count) -- TokenBucket.levelOf, Counts.usedOf
+            end
+          elseif n <= 138 then
+            F[138] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[142](counts[index]) > F[142](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                if F[137](counts[index]) > F[137](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
               end
               return fullest
             end
-          end
-        elseif n <= 132 then
-          F[132] = function(count, limit) -- continueCount
-            local oldLimit, oldState = count.limit, count.state
-            if oldLimit.rule == limit.rule then
-              return F[91](oldState) -- Algorithms.copyState
-            elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
-            local state = F[90](limit) -- Algorithms.newState
-            if limit.kind == 'bucket' then
-              do
-                local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
-                local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.rate) / oldLimit.rate)
-                local units = math.min(math.ceil(level2), limit.capacity)
-                F[18](limit, state, units) -- takeFromBucket
-                local refilled = math.max(units - level2, 0)
-                state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
+          else
+            F[139] = function(count, limit) -- continueCount
+              local oldLimit, oldState = count.limit, count.state
+              if oldLimit.rule == limit.rule then
+                return F[96](oldState) -- Algorithms.copyState
+              elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
+              local state = F[95](limit) -- Algorithms.newState
+              if limit.kind == 'bucket' then
+                local level = F[87](oldLimit, oldState) - F[88](oldLimit, oldState, limit.capacity) -- TokenBucket.levelOf, TokenBucket.excessOver
+                F[89](limit, state, math.max(level, 0)) -- TokenBucket.setLevel
+              elseif limit.kind == 'sliding-window' then
+                limit.algorithm.advance(limit, state)
+                for _2, span in ipairs(F[48](oldLimit, oldState)) do -- SlidingLog.listEnds
+                  F[59](limit, state, span) -- SlidingWindow.chargeSpan
+                end
+              elseif limit.kind == 'sliding-log' then
+                for _2, span in ipairs(F[60](oldLimit, oldState)) do -- SlidingWindow.listEnds
+                  F[47](limit, state, span) -- SlidingLog.chargeSpan
+                end
               end
-            elseif limit.kind == 'sliding-window' then
-              limit.algorithm.advance(limit, state)
-              for _2, span in ipairs(F[48](oldLimit, oldState)) do -- SlidingLog.listEnds
-                F[59](limit, state, span) -- SlidingWindow.chargeSpan
-              end
-            elseif limit.kind == 'sliding-log' then
-              for _2, span in ipairs(F[60](oldLimit, oldState)) do -- SlidingWindow.listEnds
-                F[47](limit, state, span) -- SlidingLog.chargeSpan
-              end
+              return state
             end
-            return state
           end
-        elseif n <= 133 then
-          F[133] = function(limit, merged) -- startCount
-            local state, units = F[90](limit), F[143](merged) -- Algorithms.newState, Counts.mergedUnits
+        elseif n <= 140 then
+          F[140] = function(limit, merged) -- startCount
+            local state, units = F[95](limit), F[152](merged) -- Algorithms.newState, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
             end
             return state
           end
+        elseif n <= 141 then
+          F[141] = function(counts, isObsolete) -- findInactive
+            local inactive = {}
+            for _2, count in ipairs(counts) do
+              if not isObsolete[count] and F[134](count) then inactive[#inactive + 1] = count end -- isInUse
+            end
+            return inactive
+          end
         else
-          F[134] = function(key, rulesAt) -- ChangedLimits.carryOver
-            local counts, ledgerAt = F[139](key.value, rulesAt, key.name, key.trailer) -- Counts.decode
+          F[142] = function(key, rulesAt) -- ChangedLimits.carryOver
+            local counts, ledgerAt = F[148](key.value, rulesAt, key.name, key.trailer) -- Counts.decode
             if not counts or #counts == 0 then return nil end
-            F[178](key.policy) -- Rules.nameLimits
-            local predecessors = F[186](counts, key.limits) -- SameLimit.keptCounts
-            local oldInactive, merged = F[154](key) -- Metadata.loadInactive
+            F[188](key.policy) -- Rules.nameLimits
+            local predecessors = F[197](counts, key.limits) -- SameLimit.keptCounts
+            local oldInactive, merged = F[164](key) -- Metadata.loadInactive
             for _2, count in ipairs(oldInactive) do
+              count.presentBucket = F[198](count, key.limits) -- SameLimit.findBucketVersion
               counts[#counts + 1] = count
             end
             local states, isObsolete = {}, {}
@@ -4015,8 +4087,8 @@ if nextKey or list and list[commandAt] then
                 end
                 local candidates = {}
                 for _2, count2 in ipairs(counts) do
-                  local belongsToLimit = count2 == predecessor or F[130](count2, limit) -- wasLeftBy
-                  if belongsToLimit and F[128](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                  local belongsToLimit = count2 == predecessor or F[136](count2, limit) or count2.presentBucket == limit -- wasLeftBy
+                  if belongsToLimit and F[134](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                 end
                 local ownCounts, obsoleteByCandidate2 = {}, {}
                 for _2, count2 in ipairs(candidates) do
@@ -4024,9 +4096,9 @@ if nextKey or list and list[commandAt] then
                   obsoleteByCandidate2[count2] = hasSameId
                   if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                 end
-                local fullestOwn = F[131](ownCounts) -- fullestOf
-                if fullestOwn and F[129](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                count, obsoleteByCandidate = F[131](candidates), obsoleteByCandidate2 -- fullestOf
+                local fullestOwn = F[138](ownCounts) -- fullestOf
+                if fullestOwn and F[135](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                count, obsoleteByCandidate = F[138](candidates), obsoleteByCandidate2 -- fullestOf
               until true
               for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                 isObsolete[candidate] = isCandidateObsolete
@@ -4041,12 +4113,12 @@ if nextKey or list and list[commandAt] then
                     break
                   end
                   if not source then
-                    F[92](limit.entries) -- Entries.delete
+                    F[97](limit.entries) -- Entries.delete
                   elseif limit.kind == 'sliding-log' then
                     do
                       local name = limit.entries
                       local log = call('LRANGE', source, 0, -1)
-                      F[92](name) -- Entries.delete
+                      F[97](name) -- Entries.delete
                       for first = 1, #log, 1000 do
                         call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
                       end
@@ -4055,7 +4127,7 @@ if nextKey or list and list[commandAt] then
                     do
                       local name = limit.entries
                       local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                      F[92](name) -- Entries.delete
+                      F[97](name) -- Entries.delete
                       for index2 = 1, #membersAndScores, 2 do
                         local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
                         call('ZADD', name, score, member)
@@ -4065,46 +4137,34 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 until true
               end
-              states[index] = count and F[132](count, limit) or F[133](limit, merged) -- continueCount, startCount
+              states[index] = count and F[139](count, limit) or F[140](limit, merged) -- continueCount, startCount
             end
-            local inactive = {}
-            for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[128](count) then inactive[#inactive + 1] = count end -- isInUse
-            end
-            do
-              local metadata = key.metadata
-              while #inactive > 16 do
-                local nextToMerge = 1
-                for index = 2, #inactive do
-                  if F[145](inactive[index]) < F[145](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
-                end
-                local count = table.remove(inactive, nextToMerge)
-                metadata.merged = F[144](metadata.merged, count) -- mergeCount
-              end
-              metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
-              for _2, count in ipairs(inactive) do
-                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[141](count)) -- Counts.endOf
-              end
-            end
+            local inactive = F[141](counts, isObsolete) -- findInactive
+            F[155](key.metadata, inactive) -- Counts.setInactive
             return states, ledgerAt
           end
         end
-      elseif n <= 139 then
-        if n <= 136 then
-          if n <= 135 then
-            F[135] = function(position, cost) -- checkOnce
+      elseif n <= 148 then
+        if n <= 145 then
+          if n <= 143 then
+            F[143] = function(count, limits) -- isLargerBucket
+              local present = F[198](count, limits) -- SameLimit.findBucketVersion
+              return present and count.limit.capacity > present.capacity
+            end
+          elseif n <= 144 then
+            F[144] = function(position, cost) -- checkOnce
               local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
               local watchedParts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = watchedParts and F[149](watchedParts) -- Levels.ofParts
+              local levelsBefore = watchedParts and F[159](watchedParts) -- Levels.ofParts
               local delay = F[5](key, cost < 0 and -1 - cost or cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-              local heldUnits = not isTaken and key.ledger and F[95](key) or 0 -- Holds.heldUnits
-              F[123](key, heldUnits, '') -- Answers.pushPrefix
+              local heldUnits = not isTaken and key.ledger and F[100](key) or 0 -- Holds.heldUnits
+              F[129](key, heldUnits, '') -- Answers.pushPrefix
               if isTaken then F[10](key, cost) end -- KeyState.take
               do
                 local waits = delay and delay.waits
                 for index, limit in ipairs(key.limits) do
-                  local state = F[100](key, index) -- KeyState.summarize
+                  local state = F[106](key, index) -- KeyState.summarize
                   local takenBit = isTaken and index == 1 and 1 or 0
                   do
                     local item = 2 * (state[1] - now) + takenBit
@@ -4132,18 +4192,18 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              if levelsBefore then F[150](levelsBefore, F[149](watchedParts)) end -- Levels.push, Levels.ofParts
+              if levelsBefore then F[160](levelsBefore, F[159](watchedParts)) end -- Levels.push, Levels.ofParts
             end
           else
-            F[136] = function(parts, blockUs) -- blockKey
+            F[145] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
-                F[156](key, blockUs) -- Metadata.block
+                F[166](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[152](key) -- unshare
+                  local metadata = F[162](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -4152,14 +4212,14 @@ if nextKey or list and list[commandAt] then
               F[20](parts) -- Answers.pushStates
             end
           end
-        elseif n <= 137 then
-          F[137] = function(parts) -- peekKeys
+        elseif n <= 146 then
+          F[146] = function(parts) -- peekKeys
             length = length + 1
             items[length] = 0
-            F[122](parts) -- Answers.pushPeeks
+            F[128](parts) -- Answers.pushPeeks
           end
-        elseif n <= 138 then
-          F[138] = function(counts) -- listLimitsAndStates
+        elseif n <= 147 then
+          F[147] = function(counts) -- listLimitsAndStates
             local limits, states = {}, {}
             for index, count in ipairs(counts) do
               limits[index], states[index] = count.limit, count.state
@@ -4167,14 +4227,14 @@ if nextKey or list and list[commandAt] then
             return limits, states
           end
         else
-          F[139] = function(text, offset, keyName, trailer) -- Counts.decode
+          F[148] = function(text, offset, keyName, trailer) -- Counts.decode
             local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
             if not rules then return nil end
             local counts = {}
             for limitText in string.gmatch(rules, '[^;]+') do
               local rule = string.match(limitText, '[^=~]*$')
-              local limit = F[176](rule) or F[177](rule) -- createKnownLimit, createUnknownLimit
-              if limit then F[174](limit, limitText) end -- setIdentity
+              local limit = F[186](rule) or F[187](rule) -- createKnownLimit, createUnknownLimit
+              if limit then F[184](limit, limitText) end -- setIdentity
               if not limit or #counts == 64 then return nil end
               local width = limit.algorithm.width
               local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -4183,234 +4243,250 @@ if nextKey or list and list[commandAt] then
               if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
               counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
             end
-            local limits, states = F[138](counts) -- listLimitsAndStates
+            local limits, states = F[147](counts) -- listLimitsAndStates
             F[73](limits, states, trailer) -- StoredSpans.readAll
             return counts, stateAt
           end
         end
-      elseif n <= 142 then
-        if n <= 140 then
-          F[140] = function(counts) -- Counts.encode
+      elseif n <= 151 then
+        if n <= 149 then
+          F[149] = function(counts) -- Counts.encode
             local texts, numbers = {}, ''
             for index, count in ipairs(counts) do
               texts[index] = count.limit.text
-              numbers = numbers .. pack(F[101](#count.state), unpack(count.state)) -- Numbers.formatOf
+              numbers = numbers .. pack(F[107](#count.state), unpack(count.state)) -- Numbers.formatOf
             end
-            local limits, states = F[138](counts) -- listLimitsAndStates
+            local limits, states = F[147](counts) -- listLimitsAndStates
             return F[74](table.concat(texts, ';') .. '|' .. numbers, limits, states, false) -- StoredSpans.appendAll
           end
-        elseif n <= 141 then
-          F[141] = function(count) -- Counts.endOf
+        elseif n <= 150 then
+          F[150] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             local endOf = limit.hasSpans and F[55] or limit.algorithm.unusedFrom -- SlidingWindow.endOf
             return math.max(endOf(limit, count.state), now)
           end
         else
-          F[142] = function(count) -- Counts.usedOf
+          F[151] = function(count) -- Counts.usedOf
             local limit = count.limit
             if not limit.kind or limit.kind == 'concurrency' then
               return 0
             elseif limit.kind == 'sliding-log' then
               return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
             elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-            local copy = F[91](count.state) -- Algorithms.copyState
+            local copy = F[96](count.state) -- Algorithms.copyState
             limit.algorithm.advance(limit, copy)
             return limit.algorithm.consumed(limit, copy)
           end
         end
-      elseif n <= 143 then
-        F[143] = function(merged) -- Counts.mergedUnits
+      elseif n <= 152 then
+        F[152] = function(merged) -- Counts.mergedUnits
           if now >= merged.ends then
             return 0
           elseif now <= merged.from then return merged.units end
           return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
         end
-      elseif n <= 144 then
-        F[144] = function(merged, count) -- mergeCount
-          local ends = F[141](count) -- Counts.endOf
+      elseif n <= 153 then
+        F[153] = function(merged, count) -- mergeCount
+          local ends = F[150](count) -- Counts.endOf
           local from = count.limit.kind == 'bucket' and now or ends
-          return { units = math.max(F[143](merged), F[142](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+          return { units = math.max(F[152](merged), F[151](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
         end
       else
-        F[145] = function(count) -- mergeRankOf
-          return count.limit.kind == 'concurrency' and 2 ^ 53 or F[141](count) -- Counts.endOf
+        F[154] = function(count) -- mergeRankOf
+          return count.limit.kind == 'concurrency' and 2 ^ 53 or F[150](count) -- Counts.endOf
         end
       end
-    elseif n <= 167 then
-      if n <= 156 then
-        if n <= 150 then
-          if n <= 147 then
-            if n <= 146 then
-              F[146] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+    elseif n <= 177 then
+      if n <= 165 then
+        if n <= 159 then
+          if n <= 156 then
+            if n <= 155 then
+              F[155] = function(metadata, inactive) -- Counts.setInactive
+                while #inactive > 16 do
+                  local nextToMerge = 1
+                  for index = 2, #inactive do
+                    if F[154](inactive[index]) < F[154](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                  end
+                  local count = table.remove(inactive, nextToMerge)
+                  metadata.merged = F[153](metadata.merged, count) -- mergeCount
+                end
+                metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
+                for _2, count in ipairs(inactive) do
+                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[150](count)) -- Counts.endOf
+                end
+              end
+            else
+              F[156] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
                 local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-                local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[110](...) } -- Records.fromArguments
+                local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[116](...) } -- Records.fromArguments
                 if hold then
                   local periodStart, ttlUs = unpack(hold)
                   options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
                 end
                 return options
               end
-            else
-              F[147] = function(parts, ...) -- Give.run
-                local options = F[146](...) -- readOptions
-                local record, units = options.record, parts[1].cost
-                local isRollback = options.takeRecordPosition ~= false
-                if isRollback then
-                  do
-                    local position = options.takeRecordPosition
-                    local deniedUs = options.deniedUs
-                    local record2, record_ends = nil
-                    repeat
-                      local value = values[position]
-                      if not value then
-                        record2, record_ends = nil
-                        break
-                      end
-                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                        record2, record_ends = nil
-                        break
-                      end
-                      if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                        record2, record_ends = nil
-                        break
-                      end
-                      local missingBytes = partsAt + partsBytes - (#value + 1)
-                      if missingBytes % 8 ~= 0 then
-                        record2, record_ends = nil
-                        break
-                      end
-                      if missingBytes ~= 0 then partsAt = #value + 1 end
-                      record2, record_ends = true, ends
-                    until true
-                    if record2 then F[114](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
-                  end
-                end
-                if record and F[126](parts, record) then return end -- Answers.repeatRecorded
-                local position = parts[1].position
-                local key = changed[position] or F[3](position, false) -- KeyReader.read
-                changed[position] = key
-                local isGiven
-                repeat
-                  local receipt = options.receipt
-                  local ledger = key.ledger and F[16](key) -- Ledger.open
-                  if ledger and receipt.takenAt <= ledger.resetAt then
-                    isGiven = false
-                    break
-                  end
-                  for index = 1, #key.limits do
-                    local limit, state = key.limits[index], key.states[index]
-                    local given = receipt.lacking and units - receipt.lacking[index] or units
-                    local mark = receipt.marks and receipt.marks[index]
-                    limit.algorithm.advance(limit, state)
-                    if given > 0 and ledger and limit.isTokenBucket then
-                      do
-                        local takenAt = receipt.takenAt
-                        local limit2, state2 = key.limits[index], key.states[index]
-                        local refunds = key.ledger.refunds and key.ledger.refunds[index]
-                        local fullAt = state2[1] > now and state2[1] or now
-                        local newestMark = refunds and F[164](refunds, fullAt) or fullAt -- Refunds.positionOf
-                        local returnsAt
-                        repeat
-                          if mark and refunds then
-                            local instant = mark - refunds.baseSum
-                            for index2, refundPosition in ipairs(refunds.positions) do
-                              if refundPosition > mark then break end
-                              instant = instant - refunds.sizes[index2]
-                            end
-                            returnsAt = instant
-                            break
-                          end
-                          returnsAt = mark or takenAt
-                        until true
-                        local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                        if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                          local hasMark = mark and mark ~= 2 ^ 1024
-                          key.ledger.refunds = key.ledger.refunds or F[168](key, '') -- Refunds.decode
-                          do
-                            local refunds2 = key.ledger.refunds[index]
-                            local position2 = hasMark and mark or newestMark - givenUs
-                            local positions, sizes = refunds2.positions, refunds2.sizes
-                            local index2 = 1
-                            while positions[index2] and positions[index2] <= position2 do
-                              index2 = index2 + 1
-                            end
-                            table.insert(positions, index2, position2)
-                            table.insert(sizes, index2, givenUs)
-                            while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                              refunds2.baseSum = refunds2.baseSum + sizes[1]
-                              table.remove(positions, 1)
-                              table.remove(sizes, 1)
-                            end
-                            if #positions > 64 then
-                              do
-                                local nearest = 2
-                                for index3 = 3, #positions do
-                                  if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
-                                end
-                                sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                                table.remove(positions, nearest)
-                                table.remove(sizes, nearest)
-                              end
-                            end
-                          end
-                        end
-                      end
-                    elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
-                  end
-                  isGiven = true
-                until true
-                if isGiven and options.hold then
-                  do
-                    local reservation = options.hold
-                    local addedUnits = -units
-                    local ledger = key.ledger or F[16](key) -- Ledger.open
-                    local entries, isHeld
-                    repeat
-                      local entries2 = ledger.entries
-                      local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
-                      local ownUnits, kept, otherHolds = addedUnits, '', 0
-                      for offset = 1, #entries2, 40 do
-                        local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                        local isHold = name == '        '
-                        if isHold and ends == ownEnd and periodStart == reservation.periodStart then
-                          ownUnits = ownUnits + units2
-                        elseif not isHold or ends > now then
-                          kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                          otherHolds = otherHolds + (isHold and 1 or 0)
-                        end
-                      end
-                      if ownUnits <= 0 or otherHolds >= 128 then
-                        entries, isHeld = kept, false
-                        break
-                      end
-                      entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
-                    until true
-                    ledger.entries = entries
-                    if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
-                  end
-                end
+            end
+          elseif n <= 157 then
+            F[157] = function(parts, ...) -- Give.run
+              local options = F[156](...) -- readOptions
+              local record, units = options.record, parts[1].cost
+              local isRollback = options.takeRecordPosition ~= false
+              if isRollback then
                 do
-                  local item = isGiven and 1 or 0
-                  length = length + 1
-                  items[length] = item
-                end
-                local answerAt = length + 1
-                F[20](parts) -- Answers.pushStates
-                if record then
-                  local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
-                  F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+                  local position = options.takeRecordPosition
+                  local deniedUs = options.deniedUs
+                  local record2, record_ends = nil
+                  repeat
+                    local value = values[position]
+                    if not value then
+                      record2, record_ends = nil
+                      break
+                    end
+                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                      record2, record_ends = nil
+                      break
+                    end
+                    if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                      record2, record_ends = nil
+                      break
+                    end
+                    local missingBytes = partsAt + partsBytes - (#value + 1)
+                    if missingBytes % 8 ~= 0 then
+                      record2, record_ends = nil
+                      break
+                    end
+                    if missingBytes ~= 0 then partsAt = #value + 1 end
+                    record2, record_ends = true, ends
+                  until true
+                  if record2 then F[120](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
                 end
               end
+              if record and F[132](parts, record) then return end -- Answers.repeatRecorded
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              local isGiven
+              repeat
+                local receipt = options.receipt
+                local ledger = key.ledger and F[16](key) -- Ledger.open
+                if ledger and receipt.takenAt <= ledger.resetAt then
+                  isGiven = false
+                  break
+                end
+                for index = 1, #key.limits do
+                  local limit, state = key.limits[index], key.states[index]
+                  local given = receipt.lacking and units - receipt.lacking[index] or units
+                  local mark = receipt.marks and receipt.marks[index]
+                  limit.algorithm.advance(limit, state)
+                  if given > 0 and ledger and limit.isTokenBucket then
+                    do
+                      local takenAt = receipt.takenAt
+                      local limit2, state2 = key.limits[index], key.states[index]
+                      local refunds = key.ledger.refunds and key.ledger.refunds[index]
+                      local fullAt = state2[1] > now and state2[1] or now
+                      local newestMark = refunds and F[174](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local returnsAt
+                      repeat
+                        if mark and refunds then
+                          local instant = mark - refunds.baseSum
+                          for index2, refundPosition in ipairs(refunds.positions) do
+                            if refundPosition > mark then break end
+                            instant = instant - refunds.sizes[index2]
+                          end
+                          returnsAt = instant
+                          break
+                        end
+                        returnsAt = mark or takenAt
+                      until true
+                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                      if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                        local hasMark = mark and mark ~= 2 ^ 1024
+                        key.ledger.refunds = key.ledger.refunds or F[178](key, '') -- Refunds.decode
+                        do
+                          local refunds2 = key.ledger.refunds[index]
+                          local position2 = hasMark and mark or newestMark - givenUs
+                          local positions, sizes = refunds2.positions, refunds2.sizes
+                          local index2 = 1
+                          while positions[index2] and positions[index2] <= position2 do
+                            index2 = index2 + 1
+                          end
+                          table.insert(positions, index2, position2)
+                          table.insert(sizes, index2, givenUs)
+                          while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                            refunds2.baseSum = refunds2.baseSum + sizes[1]
+                            table.remove(positions, 1)
+                            table.remove(sizes, 1)
+                          end
+                          if #positions > 64 then
+                            do
+                              local nearest = 2
+                              for index3 = 3, #positions do
+                                if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                              end
+                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                              table.remove(positions, nearest)
+                              table.remove(sizes, nearest)
+                            end
+                          end
+                        end
+                      end
+                    end
+                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
+                end
+                F[104](key, -units) -- KeyState.chargeInactive
+                isGiven = true
+              until true
+              if isGiven and options.hold then
+                do
+                  local reservation = options.hold
+                  local addedUnits = -units
+                  local ledger = key.ledger or F[16](key) -- Ledger.open
+                  local entries, isHeld
+                  repeat
+                    local entries2 = ledger.entries
+                    local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+                    local ownUnits, kept, otherHolds = addedUnits, '', 0
+                    for offset = 1, #entries2, 40 do
+                      local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                      local isHold = name == '        '
+                      if isHold and ends == ownEnd and periodStart == reservation.periodStart then
+                        ownUnits = ownUnits + units2
+                      elseif not isHold or ends > now then
+                        kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                        otherHolds = otherHolds + (isHold and 1 or 0)
+                      end
+                    end
+                    if ownUnits <= 0 or otherHolds >= 128 then
+                      entries, isHeld = kept, false
+                      break
+                    end
+                    entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
+                  until true
+                  ledger.entries = entries
+                  if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
+                end
+              end
+              do
+                local item = isGiven and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              local answerAt = length + 1
+              F[20](parts) -- Answers.pushStates
+              if record then
+                local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
+                F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+              end
             end
-          elseif n <= 148 then
-            F[148] = function(key, limit, state) -- levelOf
+          elseif n <= 158 then
+            F[158] = function(key, limit, state) -- levelOf
               local since = limit.algorithm.hasPeriods and state[1] or 0
-              return math.max(limit.algorithm.consumed(limit, state) - F[95](key, since), 0) -- Holds.heldUnits
+              return math.max(limit.algorithm.consumed(limit, state) - F[100](key, since), 0) -- Holds.heldUnits
             end
-          elseif n <= 149 then
-            F[149] = function(parts) -- Levels.ofParts
+          else
+            F[159] = function(parts) -- Levels.ofParts
               local levels = nil
               for _2, part in ipairs(parts) do
                 if byKey[part.position].hasThresholds then
@@ -4418,14 +4494,16 @@ if nextKey or list and list[commandAt] then
                   F[5](key, 0) -- KeyState.peek
                   levels = levels or {}
                   for index, limit in ipairs(key.limits) do
-                    levels[#levels + 1] = F[148](key, limit, key.states[index]) -- levelOf
+                    levels[#levels + 1] = F[158](key, limit, key.states[index]) -- levelOf
                   end
                 end
               end
               return levels
             end
-          else
-            F[150] = function(before, after) -- Levels.push
+          end
+        elseif n <= 162 then
+          if n <= 160 then
+            F[160] = function(before, after) -- Levels.push
               length = length + 1
               items[length] = '!'
               for _2, level in ipairs(before) do
@@ -4437,47 +4515,45 @@ if nextKey or list and list[commandAt] then
                 items[length] = level
               end
             end
-          end
-        elseif n <= 153 then
-          if n <= 151 then
-            F[151] = function(choice) -- Metadata.forChoice
+          elseif n <= 161 then
+            F[161] = function(choice) -- Metadata.forChoice
               return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
             end
-          elseif n <= 152 then
-            F[152] = function(key) -- unshare
+          else
+            F[162] = function(key) -- unshare
               if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
               return key.metadata
             end
-          else
-            F[153] = function(key) -- readBlockAndInactive
-              local value = key.value
-              local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
-              if not head then return nil end
-              local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
-              if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-              local metadata = F[152](key) -- unshare
-              if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
-              if inactiveUntil > now then
-                metadata.inactiveUntil = inactiveUntil
-                metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
-              end
-              return 33 + textBytes + 1
-            end
           end
-        elseif n <= 154 then
-          F[154] = function(key) -- Metadata.loadInactive
-            local metadata = F[152](key) -- unshare
+        elseif n <= 163 then
+          F[163] = function(key) -- readBlockAndInactive
+            local value = key.value
+            local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
+            if not head then return nil end
+            local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
+            if textBytes % 1 ~= 0 or textBytes > #value then return nil end
+            local metadata = F[162](key) -- unshare
+            if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
+            if inactiveUntil > now then
+              metadata.inactiveUntil = inactiveUntil
+              metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
+            end
+            return 33 + textBytes + 1
+          end
+        elseif n <= 164 then
+          F[164] = function(key) -- Metadata.loadInactive
+            local metadata = F[162](key) -- unshare
             if not metadata.inactive then
               local text, trailer = F[72](metadata.inactiveText) -- StoredSpans.split
               local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
               local units, from, ends = unpack(merged)
               metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[139](text, 25, key.name, trailer) or {} -- Counts.decode
+              metadata.inactive = F[148](text, 25, key.name, trailer) or {} -- Counts.decode
             end
             return metadata.inactive, metadata.merged
           end
-        elseif n <= 155 then
-          F[155] = function(key) -- Metadata.encodeHeader
+        else
+          F[165] = function(key) -- Metadata.encodeHeader
             local metadata, policy = key.metadata, key.policy
             local header = policy.header
             if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -4490,21 +4566,21 @@ if nextKey or list and list[commandAt] then
                 break
               end
               local merged = metadata.merged
-              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[140](metadata.inactive) -- Counts.encode
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[149](metadata.inactive) -- Counts.encode
             until true
             local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
             return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
           end
-        else
-          F[156] = function(key, blockUs) -- Metadata.block
-            local metadata = F[152](key) -- unshare
-            if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
-          end
         end
-      elseif n <= 161 then
-        if n <= 158 then
-          if n <= 157 then
-            F[157] = function(key) -- Metadata.storeChoice
+      elseif n <= 171 then
+        if n <= 168 then
+          if n <= 166 then
+            F[166] = function(key, blockUs) -- Metadata.block
+              local metadata = F[162](key) -- unshare
+              if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+            end
+          elseif n <= 167 then
+            F[167] = function(key) -- Metadata.storeChoice
               if key.metadata.isShared then
                 key.metadata = key.policy.metadata
               else
@@ -4512,7 +4588,7 @@ if nextKey or list and list[commandAt] then
               end
             end
           else
-            F[158] = function(fields) -- OldestWaiters.decodeWaiter
+            F[168] = function(fields) -- OldestWaiters.decodeWaiter
               local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
               local queues = {}
               for index = 4, #fields, 2 do
@@ -4521,8 +4597,8 @@ if nextKey or list and list[commandAt] then
               return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
             end
           end
-        elseif n <= 159 then
-          F[159] = function(queue) -- readOldest
+        elseif n <= 169 then
+          F[169] = function(queue) -- readOldest
             local value = queue.entryPosition and values[queue.entryPosition]
             if not value or #value < 24 then return nil end
             local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -4530,25 +4606,25 @@ if nextKey or list and list[commandAt] then
             if not isCurrent then return nil end
             return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
           end
-        elseif n <= 160 then
-          F[160] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-            local oldest = F[159](waiter.queues[keyIndex]) -- readOldest
+        elseif n <= 170 then
+          F[170] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+            local oldest = F[169](waiter.queues[keyIndex]) -- readOldest
             return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
           end
         else
-          F[161] = function(oldLimit, mark, limit) -- carryMark
-            if not F[181](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+          F[171] = function(oldLimit, mark, limit) -- carryMark
+            if not F[191](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
             local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
             return hasMoved and -mark or mark
           end
         end
-      elseif n <= 164 then
-        if n <= 162 then
-          F[162] = function(baseSum) -- createRefunds
+      elseif n <= 174 then
+        if n <= 172 then
+          F[172] = function(baseSum) -- createRefunds
             return { baseSum = baseSum, positions = {}, sizes = {} }
           end
-        elseif n <= 163 then
-          F[163] = function(refunds) -- totalOf
+        elseif n <= 173 then
+          F[173] = function(refunds) -- totalOf
             local total = refunds.baseSum
             for index = 1, #refunds.sizes do
               total = total + refunds.sizes[index]
@@ -4556,30 +4632,30 @@ if nextKey or list and list[commandAt] then
             return total
           end
         else
-          F[164] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[163](refunds) -- totalOf
+          F[174] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[173](refunds) -- totalOf
           end
         end
-      elseif n <= 165 then
-        F[165] = function(refunds, fullAt) -- Refunds.issueMark
-          local position = F[164](refunds, fullAt) -- Refunds.positionOf
+      elseif n <= 175 then
+        F[175] = function(refunds, fullAt) -- Refunds.issueMark
+          local position = F[174](refunds, fullAt) -- Refunds.positionOf
           local lastPosition = refunds.positions[#refunds.positions]
-          if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[163](refunds), {}, {} end -- totalOf
+          if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[173](refunds), {}, {} end -- totalOf
           return position
         end
-      elseif n <= 166 then
-        F[166] = function(policy) -- rulesIdOf
+      elseif n <= 176 then
+        F[176] = function(policy) -- rulesIdOf
           policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
           return policy.rulesId
         end
       else
-        F[167] = function(numbers) -- splitByLimit
+        F[177] = function(numbers) -- splitByLimit
           local byLimit, at = {}, 1
           while true do
             local baseSum, count = numbers[at], numbers[at + 1]
             if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
             at = at + 2
-            local refunds = F[162](baseSum) -- createRefunds
+            local refunds = F[172](baseSum) -- createRefunds
             for index = 1, count do
               refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
               at = at + 2
@@ -4588,63 +4664,63 @@ if nextKey or list and list[commandAt] then
           end
         end
       end
-    elseif n <= 178 then
-      if n <= 172 then
-        if n <= 169 then
-          if n <= 168 then
-            F[168] = function(key, text) -- Refunds.decode
+    elseif n <= 189 then
+      if n <= 183 then
+        if n <= 180 then
+          if n <= 178 then
+            F[178] = function(key, text) -- Refunds.decode
               local count = (#text - 8) / 8
-              local stored = F[167](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-              if #stored == #key.limits and string.sub(text, 1, 8) == F[166](key.policy) then return stored end -- rulesIdOf
+              local stored = F[177](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+              if #stored == #key.limits and string.sub(text, 1, 8) == F[176](key.policy) then return stored end -- rulesIdOf
               local limitCount = #key.limits
               local largest = 0
               for _2, refunds in ipairs(stored) do
-                largest = math.max(largest, F[163](refunds)) -- totalOf
+                largest = math.max(largest, F[173](refunds)) -- totalOf
               end
               local byLimit = {}
               for index = 1, limitCount do
-                byLimit[index] = F[162](largest) -- createRefunds
+                byLimit[index] = F[172](largest) -- createRefunds
               end
               return byLimit
             end
-          else
-            F[169] = function(byLimit, policy) -- Refunds.encode
+          elseif n <= 179 then
+            F[179] = function(byLimit, policy) -- Refunds.encode
               local text, hasAny = '', false
               for _2, refunds in ipairs(byLimit) do
                 local numbers = { refunds.baseSum, #refunds.positions }
                 for index, position in ipairs(refunds.positions) do
                   numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
                 end
-                text = text .. pack(F[101](#numbers), unpack(numbers)) -- Numbers.formatOf
+                text = text .. pack(F[107](#numbers), unpack(numbers)) -- Numbers.formatOf
                 hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
               end
-              return hasAny and F[166](policy) .. text or '' -- rulesIdOf
+              return hasAny and F[176](policy) .. text or '' -- rulesIdOf
+            end
+          else
+            F[180] = function(limit, state, clearsPrevious) -- clearLimit
+              if limit.keepsPrevious and not clearsPrevious then
+                if now < state[6] then F[22](state) end -- freeEarlier
+                if now < state[3] then state[2] = state[5] end
+                local ends = limit.algorithm.unusedFrom(limit, state)
+                if ends > now then return ends end
+              end
+              for number = 1, #state do
+                state[number] = 0
+              end
+              if limit.hasSpans then F[61](state) end -- KeySpans.clear
+              return nil
             end
           end
-        elseif n <= 170 then
-          F[170] = function(limit, state, clearsPrevious) -- clearLimit
-            if limit.keepsPrevious and not clearsPrevious then
-              if now < state[6] then F[22](state) end -- freeEarlier
-              if now < state[3] then state[2] = state[5] end
-              local ends = limit.algorithm.unusedFrom(limit, state)
-              if ends > now then return ends end
-            end
-            for number = 1, #state do
-              state[number] = 0
-            end
-            if limit.hasSpans then F[61](state) end -- KeySpans.clear
-            return nil
-          end
-        elseif n <= 171 then
-          F[171] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+        elseif n <= 181 then
+          F[181] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
             if onlyLimit then
               do
                 local position = parts[1].position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 local limit = key.limits[onlyLimit]
-                F[170](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-                if limit.entries then F[92](limit.entries) end -- Entries.delete
+                F[180](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+                if limit.entries then F[97](limit.entries) end -- Entries.delete
               end
             else
               do
@@ -4661,10 +4737,10 @@ if nextKey or list and list[commandAt] then
                 key2.ledger = ledger
                 if not clearsPrevious then
                   do
-                    local inactive = F[154](key2) -- Metadata.loadInactive
-                    local oldInactive = F[154](key) -- Metadata.loadInactive
+                    local inactive = F[164](key2) -- Metadata.loadInactive
+                    local oldInactive = F[164](key) -- Metadata.loadInactive
                     for _2, count in ipairs(oldInactive) do
-                      local totalUntil = count.limit.keepsPrevious and F[170](count.limit, count.state) -- clearLimit
+                      local totalUntil = count.limit.keepsPrevious and F[180](count.limit, count.state) -- clearLimit
                       if totalUntil then
                         inactive[#inactive + 1] = count
                         key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -4672,7 +4748,7 @@ if nextKey or list and list[commandAt] then
                     end
                     local hasTotal = #inactive > 0
                     for index, limit in ipairs(key.limits) do
-                      local totalUntil = F[170](limit, key.states[index]) -- clearLimit
+                      local totalUntil = F[180](limit, key.states[index]) -- clearLimit
                       hasTotal = hasTotal or totalUntil ~= nil
                     end
                     if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -4685,8 +4761,8 @@ if nextKey or list and list[commandAt] then
             items[length] = 1
             F[20](parts) -- Answers.pushStates
           end
-        else
-          F[172] = function(durationUs) -- formatDuration
+        elseif n <= 182 then
+          F[182] = function(durationUs) -- formatDuration
             local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
             for _2, unit in ipairs(units) do
               local name, unitUs = unpack(unit)
@@ -4694,27 +4770,27 @@ if nextKey or list and list[commandAt] then
             end
             return nil
           end
-        end
-      elseif n <= 175 then
-        if n <= 173 then
-          F[173] = function(limit) -- impliedId
+        else
+          F[183] = function(limit) -- impliedId
             if limit.kind == 'calendar-window' then
               return F[25](limit.rule) -- CalendarWindow.impliedId
             elseif limit.kind == 'bucket' then
               return '/1s'
             elseif limit.kind == 'concurrency' then return '/concurrency' end
-            return '/' .. (limit.windowUs and F[172](limit.windowUs) or limit.rule) -- formatDuration
+            return '/' .. (limit.windowUs and F[182](limit.windowUs) or limit.rule) -- formatDuration
           end
-        elseif n <= 174 then
-          F[174] = function(limit, text) -- setIdentity
+        end
+      elseif n <= 186 then
+        if n <= 184 then
+          F[184] = function(limit, text) -- setIdentity
             limit.text = text
             limit.needsSameId = string.sub(text, 1, 1) == '~'
             limit.countId = limit.needsSameId and string.sub(text, 2) or text
             limit.rule = string.match(limit.countId, '[^=]*$')
-            limit.id = string.match(limit.countId, '^(.*)=') or F[173](limit) -- impliedId
+            limit.id = string.match(limit.countId, '^(.*)=') or F[183](limit) -- impliedId
           end
-        else
-          F[175] = function(rule, pattern) -- numbersIn
+        elseif n <= 185 then
+          F[185] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -4722,61 +4798,63 @@ if nextKey or list and list[commandAt] then
             end
             return numbers[1] and numbers
           end
+        else
+          F[186] = function(rule) -- createKnownLimit
+            local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
+            local algorithm = F[7](code) -- Algorithms.find
+            local arguments = algorithm and algorithm.parseRule(rule, F[185]) -- numbersIn
+            if not arguments then return nil end
+            local limit = algorithm.create(0, unpack(arguments))
+            limit.algorithm = algorithm
+            if limit.kind == 'bucket' then limit.capacity, limit.isTokenBucket = tonumber(string.match(rule, '%d+$')), code == 'tb' end
+            return limit
+          end
         end
-      elseif n <= 176 then
-        F[176] = function(rule) -- createKnownLimit
-          local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
-          local algorithm = F[7](code) -- Algorithms.find
-          local arguments = algorithm and algorithm.parseRule(rule, F[175]) -- numbersIn
-          if not arguments then return nil end
-          local limit = algorithm.create(0, unpack(arguments))
-          limit.algorithm = algorithm
-          return limit
-        end
-      elseif n <= 177 then
-        F[177] = function(rule) -- createUnknownLimit
+      elseif n <= 187 then
+        F[187] = function(rule) -- createUnknownLimit
           local width = string.match(rule, '^(%d%d?)%l')
           if not width then return nil end
           hasSkippedCount = true
           return { algorithm = { width = tonumber(width), mark = 1 } }
         end
-      else
-        F[178] = function(policy) -- Rules.nameLimits
+      elseif n <= 188 then
+        F[188] = function(policy) -- Rules.nameLimits
           if policy.limits[1].rule then return end
           local nextText = string.gmatch(policy.rules, '[^;]+')
           for _2, limit in ipairs(policy.limits) do
-            F[174](limit, nextText()) -- setIdentity
+            F[184](limit, nextText()) -- setIdentity
           end
-        end
-      end
-    elseif n <= 183 then
-      if n <= 180 then
-        if n <= 179 then
-          F[179] = function(limit) -- familyOf
-            if limit.kind == 'bucket' then
-              return 'bucket'
-            elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
-              return limit.windowUs
-            elseif limit.kind == 'calendar-window' then return F[25](limit.rule) end -- CalendarWindow.impliedId
-            return limit.rule
-          end
-        else
-          F[180] = function(first, second) -- SameLimit.hasSameFamily
-            return F[179](first) == F[179](second) -- familyOf, familyOf
-          end
-        end
-      elseif n <= 181 then
-        F[181] = function(first, second) -- SameLimit.hasSamePace
-          return F[180](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
-        end
-      elseif n <= 182 then
-        F[182] = function(limit) -- hasName
-          return not find(limit.id, '/', 1, true)
         end
       else
-        F[183] = function(oldCounts, limits) -- countUses
-          local byId, byUnit = {}, { permits = 0, units = 0 }
+        F[189] = function(limit) -- familyOf
+          if limit.kind == 'bucket' then
+            return 'bucket'
+          elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
+            return limit.windowUs
+          elseif limit.kind == 'calendar-window' then return F[25](limit.rule) end -- CalendarWindow.impliedId
+          return limit.rule
+        end
+      end
+    elseif n <= 195 then
+      if n <= 192 then
+        if n <= 190 then
+          F[190] = function(first, second) -- SameLimit.hasSameFamily
+            return F[189](first) == F[189](second) -- familyOf, familyOf
+          end
+        elseif n <= 191 then
+          F[191] = function(first, second) -- SameLimit.hasSamePace
+            return F[190](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+          end
+        else
+          F[192] = function(limit) -- hasName
+            return not find(limit.id, '/', 1, true)
+          end
+        end
+      elseif n <= 193 then
+        F[193] = function(oldCounts, limits) -- countUses
+          local all, byId, byUnit = {}, {}, { permits = 0, units = 0 }
           local addUse = function(limit)
+            all[#all + 1] = limit
             byId[limit.id] = (byId[limit.id] or 0) + 1
             byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
           end
@@ -4786,39 +4864,55 @@ if nextKey or list and list[commandAt] then
           for _2, limit in ipairs(limits) do
             addUse(limit)
           end
-          return { byId = byId, byUnit = byUnit }
+          return { limits = all, byId = byId, byUnit = byUnit }
         end
-      end
-    elseif n <= 186 then
-      if n <= 184 then
-        F[184] = function(old, new, uses) -- isSameLimit
+      elseif n <= 194 then
+        F[194] = function(new, uses) -- areAloneInPace
+          local changed2 = 0
+          for _2, limit in ipairs(uses.limits) do
+            if not (uses.byId[limit.id] > 1) and F[191](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
+          end
+          return changed2 == 2
+        end
+      else
+        F[195] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[182](old) and F[182](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[182](old) or F[182](new)) and F[181](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[192](old) and F[192](new) then return F[191](old, new) and F[194](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
+          local onlyNameDiffers = (F[192](old) or F[192](new)) and F[191](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
-      elseif n <= 185 then
-        F[185] = function(oldCounts, limit, uses) -- findSameCount
+      end
+    elseif n <= 198 then
+      if n <= 196 then
+        F[196] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[184](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[195](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
-      else
-        F[186] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[183](oldCounts, limits) -- countUses
+      elseif n <= 197 then
+        F[197] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[193](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[185](oldCounts, limit, uses) -- findSameCount
-            if count and F[180](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[196](oldCounts, limit, uses) -- findSameCount
+            if count and F[190](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
+      else
+        F[198] = function(count, limits) -- SameLimit.findBucketVersion
+          local kept = count.limit.kind == 'bucket' and F[197]({ count }, limits) or {} -- SameLimit.keptCounts
+          for index, limit in ipairs(limits) do
+            if kept[index] then return limit end
+          end
+          return nil
+        end
       end
-    elseif n <= 187 then
-      F[187] = function(parts) -- TakeOrCharge.run
+    elseif n <= 199 then
+      F[199] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -4829,8 +4923,8 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[157](key) end -- Metadata.storeChoice
-              F[99](key, part.cost) -- KeyState.charge
+              if key.policy.hasCounts then F[167](key) end -- Metadata.storeChoice
+              F[105](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -4841,11 +4935,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[122](parts) -- Answers.pushPeeks
+          F[128](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 188 then
-      F[188] = function(key, addition) -- Tallies.add
+    elseif n <= 200 then
+      F[200] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4863,17 +4957,17 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[189] = function(parts) -- Usage.run
+      F[201] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[123](key, 0, lastChoice) -- Answers.pushPrefix
+        F[129](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[94](key2) -- Holds.list
+          local holds = F[99](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4918,5 +5012,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script dc70065fac9cc2e048d752d65472ecc6432c1183 and "user_script:12", see line 12.
+-- If an error of Redis names the script b6b4a7b54a83eecf7f0507a5fd1b6dcdb0fd2392 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.
