@@ -32,7 +32,9 @@ const peers = runsDefaults || isNamed("service", "frontends", "latency") ? insta
 if (runsDefaults || isNamed("jobs")) peers.bottleneck = installBottleneck();
 if (isNamed("against")) peers.h2load = installH2load();
 if (runsDefaults || isNamed("bundle", "against")) peers.esbuild = installEsbuild();
-if (runsDefaults || isNamed("cold-start", "against")) Object.assign(peers, installUpstash());
+if (runsDefaults || isNamed("cold-start", "against", "sliding-window")) {
+  Object.assign(peers, installUpstash());
+}
 process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(peers);
 
 if (isNamed("clients")) {

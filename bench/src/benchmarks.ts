@@ -29,6 +29,7 @@ import { manyKeysBenchmark } from "./memory/many-keys.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { serviceBenchmark } from "./service/benchmark.ts";
 import { latencyBenchmark } from "./service/latency.ts";
+import { slidingWindowBenchmark } from "./sliding-window/benchmark.ts";
 import { startBenchmark } from "./start/benchmark.ts";
 
 /** The benchmarks of the run that writes docs/benchmarks.md, in the order of that page. */
@@ -63,6 +64,7 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   longTailBenchmark,
   realDistanceBenchmark,
   falseDenialsBenchmark,
+  slidingWindowBenchmark,
   databasesBenchmark,
   keyValueBenchmark,
   manyKeysBenchmark,

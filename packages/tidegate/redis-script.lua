@@ -2636,12 +2636,13 @@ if nextKey or list and list[commandAt] then
                     left = left - F[54](limit, state, spans, index, left) -- giveFromSpan
                     index = index - 1
                   end
-                elseif takenAt > now - limit.windowUs and takenAt <= state.last then
-                  local index = 1
-                  while spans[index].last < takenAt do
-                    index = index + 1
+                elseif takenAt > now - limit.windowUs then
+                  for index, span in ipairs(spans) do
+                    if span.first <= takenAt and takenAt <= span.last then
+                      F[54](limit, state, spans, index, units) -- giveFromSpan
+                      break
+                    end
                   end
-                  F[54](limit, state, spans, index, units) -- giveFromSpan
                 end
                 F[66](state, spans) -- KeySpans.replaceAll
                 F[51](limit, state) -- dropExpired
@@ -2774,8 +2775,7 @@ if nextKey or list and list[commandAt] then
                 end
               end
             elseif n <= 68 then
-              F[68] = function(units, from, last) -- spread
-                local first = from + math.floor((last - from) / units)
+              F[68] = function(units, first, last) -- spread
                 return { first = first, last = last, units = units, steps = F[75](units, 1) } -- WindowSpan.countSteps
               end
             else
@@ -2828,10 +2828,10 @@ if nextKey or list and list[commandAt] then
                       do
                         local limit = limits[index]
                         local state = states[index]
-                        local start = state[1]
-                        local last = math.max(math.min(now, start + limit.windowUs) - 1, start)
-                        local previous = F[68](state[3], start - limit.windowUs, start - 1) -- spread
-                        F[66](state, { previous, F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread
+                        local start, windowUs = state[1], limit.windowUs
+                        local previousFirst = start - windowUs + math.floor((windowUs - 1) / state[3])
+                        local last = math.max(math.min(now, start + windowUs) - 1, start)
+                        F[66](state, { F[68](state[3], previousFirst, start - 1), F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread, spread
                       end
                     end
                   end
@@ -5012,5 +5012,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script b6b4a7b54a83eecf7f0507a5fd1b6dcdb0fd2392 and "user_script:12", see line 12.
+-- If an error of Redis names the script a5f9aba9a76abef96ff138cc4839f90f4c6a11c6 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

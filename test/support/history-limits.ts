@@ -115,7 +115,10 @@ function limitArbitraries(options: {
       .map(([rule, kind]) =>
         kind === 3 ? fixedWindow({ ...rule, start: "first-request" }) : fixedWindow(rule),
       ),
-    "sliding-window": windowRule.map((rule) => slidingWindow(rule)),
+    // Above 20, requests share spans. The larger limit is still small enough to be reached.
+    "sliding-window": fc
+      .tuple(windowRule, fc.constantFrom(0, 20))
+      .map(([rule, more]) => slidingWindow({ ...rule, limit: Math.min(rule.limit + more, MAX_UNITS) })),
     "sliding-log": named(windowRuleArbitrary).map((rule) => slidingLog(rule)),
     "calendar-window": named<CalendarWindowOptions>(
       calendarRuleArbitrary,

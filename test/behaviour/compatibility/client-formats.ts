@@ -9,6 +9,14 @@ import type { StoredFormat } from "./format.ts";
 import { startWith } from "./sample-service.ts";
 import { expectStory, writeStory } from "./story.ts";
 
+/** Version 0.1 counted the units of a sliding window until the end of the next one. They now return after one day. */
+function withExactResets(response: string): string {
+  if (!response.includes('"policy":"sliding"')) return response;
+  return response
+    .replaceAll('"resetAfterMs":129600000', '"resetAfterMs":86400000')
+    .replaceAll("2027-02-04T00:00:00.000Z", "2027-02-03T12:00:00.000Z");
+}
+
 /** The bodies of `POST /v1/batch`, which the clients of all languages use. */
 export const clientCalls: StoredFormat<[request: string, response: string][]> = {
   async record(context) {
@@ -30,7 +38,7 @@ export const clientCalls: StoredFormat<[request: string, response: string][]> = 
     // An earlier client and this service. An answer may gain fields.
     const { http } = await startWith(context);
     for (const [request, response] of calls) {
-      const { catalog: _, ...expected } = JSON.parse(response);
+      const { catalog: _, ...expected } = JSON.parse(withExactResets(response));
       assert.partialDeepStrictEqual((await http("POST", "/v1/batch", request)).json, expected);
     }
 

@@ -3,11 +3,11 @@
 //
 // Each test replays the recorded checks of one policy on a real Redis, at their recorded times. After each check, the
 // decision and the stored bytes must equal the recording. Only the peak of a bucket differs: version 0.1 stored the
-// capacity there, and reads any number that covers the units in use.
+// capacity there, and reads any number that covers the units in use. stored-windows.test.ts has the sliding window.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { calendarWindow, fixedWindow, leakyBucket, slidingWindow, tokenBucket } from "tidegate";
+import { calendarWindow, fixedWindow, leakyBucket, tokenBucket } from "tidegate";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { afterAll, beforeAll, describe, test } from "vitest";
@@ -20,7 +20,6 @@ const POLICIES = {
   seventh: [tokenBucket({ capacity: 20, refill: "7/s" })],
   leaky: [leakyBucket({ queue: 20, rate: "7/s" })],
   fixed: [fixedWindow({ limit: 20, window: "2s" })],
-  sliding: [slidingWindow({ limit: 20, window: "2s" })],
   calendar: [calendarWindow({ limit: 20, per: "day", timeZone: "Europe/Berlin" })],
   two: [
     tokenBucket({ name: "burst", capacity: 20, refill: "10/s" }),

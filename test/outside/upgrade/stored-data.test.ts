@@ -193,6 +193,37 @@ describe(`the data of ${FORMER_COMMIT}`, { tags: "release" }, () => {
     });
   }
 
+  for (const name of ["Redis", "PostgreSQL", "SQLite", "keyValueStore"]) {
+    test(`in ${name}: both builds share a sliding window`, async (context) => {
+      const startLimiter = await STORES[name]!(context);
+      const limiters = [await startLimiter(builds.former), await startLimiter(builds.next)];
+      await awaitStableWindows();
+
+      // The former build counts the small limit as a log.
+      for (const limit of [30, 10]) {
+        const limits = [{ algorithm: "sliding-window", limit, window: "1d" } as const];
+        const request = { policy: "sliding", key: `shared-${limit}`, limits };
+        const held = await limiters[1]!.reserve({ ...request, cost: 2 });
+
+        const remaining: number[] = [];
+        for (let turn = 0; turn < limit; turn += 1) {
+          const decision = await limiters[turn % 2]!.check(request);
+          if (decision.allowed) remaining.push(decision.remaining);
+        }
+
+        const countdown = Array.from({ length: limit - 2 }, (_, index) => limit - 3 - index);
+        assert.deepEqual(remaining, countdown);
+        for (const limiter of limiters) {
+          assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [{ held: 2 }]);
+        }
+        if (limit === 30) {
+          await limiters[0]!.settle(held, 0);
+          assert.equal((await limiters[1]!.peek(request)).remaining, 2);
+        }
+      }
+    });
+  }
+
   for (const place of ["its folder", "Redis"]) {
     test(`of a service, in ${place}: the same, with overrides, changes and history`, async (context) => {
       const redis = place === "Redis" ? await startRedis() : undefined;

@@ -72,12 +72,18 @@ export function createUsageCounter(limit: CompiledLimit, startUs: number): Usage
     case "calendar-window":
       return alignedWindowCounter(limit);
     case "sliding-window":
-      return slidingWindowCounter(limit.windowUs);
+      if (limit.hasCounters) return slidingWindowCounter(limit.windowUs);
+      return slidingLogCounter(shortestCountUs(limit));
     case "sliding-log":
       return slidingLogCounter(limit.windowUs);
     case "concurrency":
       return permitCounter(limit.windowUs);
   }
+}
+
+/** Each unit counts for the length of a sliding window, give or take a twentieth. A limit of up to 20 is exact. */
+function shortestCountUs({ limit, windowUs }: CompiledLimit): number {
+  return limit <= 20 ? windowUs : 0.95 * windowUs;
 }
 
 /** Returns a number that identifies the window of a time. */

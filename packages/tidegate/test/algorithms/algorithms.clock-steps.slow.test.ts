@@ -20,7 +20,7 @@ import { fc } from "tidegate-test-support/fast-check";
 import { test } from "vitest";
 import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
 import { ALGORITHMS, COUNTING } from "../support/any-limit.ts";
-import { numbersOf } from "../support/numbers-of.ts";
+import { counterWindow, numbersOf } from "../support/numbers-of.ts";
 import { createOpenKey } from "../support/test-key.ts";
 import { boundaryFrom, START_US } from "../support/traffic.ts";
 import {
@@ -59,7 +59,7 @@ const LONGEST_WAITS: Record<AlgorithmName, LongestWait> = {
   "token-bucket": inWindows({ withoutSteps: 1, withSteps: 1 }),
   "leaky-bucket": inWindows({ withoutSteps: 1, withSteps: 1 }),
   "fixed-window": inWindows({ withoutSteps: 1, withSteps: 2 }),
-  "sliding-window": inWindows({ withoutSteps: 2, withSteps: 3 }),
+  "sliding-window": inWindows({ withoutSteps: 1, withSteps: 2 }),
   "sliding-log": inWindows({ withoutSteps: 1, withSteps: 2 }),
   "calendar-window": untilPeriodEnds,
   concurrency: inWindows({ withoutSteps: 1, withSteps: 1 }),
@@ -114,7 +114,7 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
 
 // No flood
 
-for (const algorithm of ALGORITHMS.filter((name) => name !== "sliding-window")) {
+for (const algorithm of ALGORITHMS) {
   test(`${algorithm}: no flood: a clock step back frees nothing`, async () => {
     let stepsWithUnitsInUse = 0;
 
@@ -136,30 +136,6 @@ for (const algorithm of ALGORITHMS.filter((name) => name !== "sliding-window")) 
   });
 }
 
-test("sliding-window: no flood: a clock step back frees at most some units of the previous window", async () => {
-  const coverage = { nearSteps: 0, farSteps: 0 };
-
-  await forRandomHistories("sliding-window", (history) => {
-    let before = { used: 0, windowStartUs: 0, currentCount: 0 };
-    for (const { key, now, isAfterStepBack } of momentsOf(history)) {
-      if (isAfterStepBack) {
-        // More than a window before the start of its current window, a key need keep only that window's count.
-        const isFar = before.windowStartUs - now > numbersOf(history.limit).windowUs;
-        const minUsed = isFar ? before.currentCount : before.used;
-        assert.ok(key.used(now) >= minUsed, `${key.used(now)} in use, and before ${minUsed}`);
-        if (minUsed > 0) coverage[isFar ? "farSteps" : "nearSteps"] += 1;
-      }
-
-      const used = key.used(now);
-      const [windowStartUs, currentCount] = key.numbers;
-      before = { used, windowStartUs: windowStartUs!, currentCount: currentCount! };
-    }
-  });
-
-  assert.ok(coverage.nearSteps > 100, JSON.stringify(coverage));
-  assert.ok(coverage.farSteps > 50, JSON.stringify(coverage));
-});
-
 /** The most units allowed within one window's length of true time, given the clock steps in it. */
 type MaxUnits = (limit: number, steps: Omit<Totals, "units">) => number;
 
@@ -167,30 +143,28 @@ type MaxUnits = (limit: number, steps: Omit<Totals, "units">) => number;
 const maxOfBucket: MaxUnits = (limit, { forward }) => (2 + forward) * limit;
 /** Both sides of a boundary. A step can land just before another one, and a step forward also clears the count. */
 const maxOfWindow: MaxUnits = (limit, { forward, back }) => (2 + 2 * forward + back) * limit;
-/** The usual worst case, once for each stretch between steps. */
-const maxOfSlidingWindow: MaxUnits = (limit, { forward, back }) =>
-  (1 + forward + back) * (2 * limit - 1);
 /** The limit. Each step forward can empty the log. */
 const maxOfLog: MaxUnits = (limit, { forward }) => (1 + forward) * limit;
 
-const FLOODS: { algorithm: AlgorithmName; maxOf: MaxUnits; shorterByUs?: number }[] = [
+const FLOODS: { algorithm: AlgorithmName; maxOf: MaxUnits; shorterByUs?: number; share?: number }[] = [
   { algorithm: "token-bucket", maxOf: maxOfBucket },
   { algorithm: "leaky-bucket", maxOf: maxOfBucket },
   { algorithm: "fixed-window", maxOf: maxOfWindow },
   // Daylight saving time can shorten a calendar day by an hour.
   { algorithm: "calendar-window", maxOf: maxOfWindow, shorterByUs: HOUR_US },
-  { algorithm: "sliding-window", maxOf: maxOfSlidingWindow },
+  // A unit may leave a twentieth of the window early.
+  { algorithm: "sliding-window", maxOf: maxOfLog, share: 0.95 },
   { algorithm: "sliding-log", maxOf: maxOfLog },
 ];
 
-for (const { algorithm, maxOf, shorterByUs = 0 } of FLOODS) {
+for (const { algorithm, maxOf, shorterByUs = 0, share = 1 } of FLOODS) {
   test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, async () => {
     let stepsInSpans = 0;
     let spansAboveNormal = 0;
 
     await forRandomHistories(algorithm, (history) => {
       const { limit, windowUs } = numbersOf(history.limit);
-      for (const { units, forward, back } of spansOf(history, windowUs - shorterByUs)) {
+      for (const { units, forward, back } of spansOf(history, share * windowUs - shorterByUs)) {
         const max = maxOf(limit, { forward, back });
         assert.ok(units <= max, `${units} of ${max}, ${forward} forward, ${back} back`);
         stepsInSpans += forward + back;
@@ -207,6 +181,7 @@ for (const { algorithm, maxOf, shorterByUs = 0 } of FLOODS) {
 
 const FIXED = fixedWindow({ limit: 10, window: "1m" });
 const SLIDING = slidingWindow({ limit: 10, window: "1m" });
+const COUNTERS = counterWindow({ limit: 10, window: "1m" });
 const LOG = slidingLog({ limit: 10, window: "1m" });
 const DAILY = calendarWindow({ limit: 10, per: "day" });
 
@@ -229,7 +204,9 @@ const WORST_CASES: { name: string; limit: Limit; steppedMs: number; waitMs: numb
   // a microsecond later, or log entries of that instant.
   { name: "fixed window", limit: FIXED, steppedMs: -60_000, waitMs: 120_000 },
   { name: "fixed window, farther", limit: FIXED, steppedMs: -60_000.001, waitMs: 0.001 },
-  { name: "sliding window", limit: SLIDING, steppedMs: -60_000, waitMs: 126_000 },
+  { name: "sliding window", limit: SLIDING, steppedMs: -60_000, waitMs: 120_000 },
+  { name: "sliding window, farther", limit: SLIDING, steppedMs: -60_000.001, waitMs: 60_000 },
+  { name: "window counters", limit: COUNTERS, steppedMs: -60_000, waitMs: 126_000 },
   { name: "sliding log", limit: LOG, steppedMs: -60_000, waitMs: 120_000 },
   { name: "sliding log, farther", limit: LOG, steppedMs: -60_000.001, waitMs: 60_000 },
   { name: "day", limit: DAILY, steppedMs: -86_400_000, waitMs: 172_800_000 },

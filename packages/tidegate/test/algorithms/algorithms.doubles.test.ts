@@ -1,7 +1,7 @@
 // The algorithms calculate in doubles, which lie a quarter apart at today's 1.7e15 microseconds. These tests look for
 // rounding errors with the largest limit (999 trillion units), windows of a century, and long runs.
 //
-// A sliding window is most at risk, because it "weighs" the previous window: units × time left / window, rounded up. An
+// Gossip's sliding window is most at risk: it "weighs" the previous window: units × time left / window, rounded up. An
 // "open key" runs an algorithm without a store, and shows its state and its waits in microseconds.
 
 import assert from "node:assert/strict";
@@ -18,7 +18,7 @@ import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { MAX_UNITS } from "../../src/options/options.ts";
 import { ceilDivide } from "../support/bucket-oracle.ts";
-import { numbersOf } from "../support/numbers-of.ts";
+import { counterWindow, numbersOf } from "../support/numbers-of.ts";
 import { createOpenKey, createTestKey, type OpenKey } from "../support/test-key.ts";
 import { boundaryFrom, START_US } from "../support/traffic.ts";
 
@@ -74,12 +74,12 @@ const previousWindowArbitrary = fc
     return { windowMs, units, leftUs: Math.min(Math.max(nearWholeUs, 0), windowUs) };
   });
 
-test("sliding window: weights are exact up to units × microseconds = 2^52, and off by at most one above", async () => {
+test("window counters: weights are exact up to units × microseconds = 2^52, and off by at most one above", async () => {
   const coverage = { exact: 0, large: 0, off: 0 };
 
   await fc.assert(
     fc.property(previousWindowArbitrary, ({ windowMs, units, leftUs }) => {
-      const limit = slidingWindow({ limit: MAX_UNITS, window: `${windowMs}ms` });
+      const limit = counterWindow({ limit: MAX_UNITS, window: `${windowMs}ms` });
       const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
       const endUs = setCounts(key, windowUs, { current: 0, previous: units });
@@ -118,14 +118,14 @@ const proportionsArbitrary = fc.record({
   limitAbove: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 1_000 })),
 });
 
-test("sliding window: waits are exact to the microsecond, for all numbers", async () => {
+test("window counters: waits are exact to the microsecond, for all numbers", async () => {
   let waited = 0;
 
   await fc.assert(
     fc.property(previousWindowArbitrary, proportionsArbitrary, (previousWindow, proportions) => {
       const { windowMs, units, leftUs } = previousWindow;
       const { costThousandths, currentQuarters, limitAbove } = proportions;
-      const limit = slidingWindow({
+      const limit = counterWindow({
         limit: Math.min(units + limitAbove, MAX_UNITS),
         window: `${windowMs}ms`,
       });
@@ -164,7 +164,8 @@ test("sliding window: waits are exact to the microsecond, for all numbers", asyn
 
 const LARGEST_LIMITS: [name: string, limit: Limit, maxResetDays: number][] = [
   ["fixed window", fixedWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 36_500],
-  ["sliding window", slidingWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 2 * 36_500],
+  ["window counters", counterWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 2 * 36_500],
+  ["sliding window", slidingWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 36_500],
   ["sliding log", slidingLog({ limit: 1_000_000, window: `${CENTURY_MS}ms` }), 36_500],
   ["calendar window", calendarWindow({ limit: MAX_UNITS, per: "month" }), 31],
 ];
@@ -204,7 +205,8 @@ const WINDOW_US = 7_000;
 const LONG_RUNS: [name: string, limit: Limit, total: number][] = [
   ["fixed window", fixedWindow({ limit: 3, window: "7ms" }), 3 * WINDOWS],
   // After the first window, the previous one always holds back a unit.
-  ["sliding window", slidingWindow({ limit: 3, window: "7ms" }), 3 + 2 * (WINDOWS - 1)],
+  ["window counters", counterWindow({ limit: 3, window: "7ms" }), 3 + 2 * (WINDOWS - 1)],
+  ["sliding window", slidingWindow({ limit: 3, window: "7ms" }), 3 * WINDOWS],
   ["sliding log", slidingLog({ limit: 3, window: "7ms" }), 3 * WINDOWS],
   // Two at once, and then 3 in each 7 ms. The last of those is due just as the run ends, and so is not taken.
   ["leaky bucket", leakyBucket({ queue: 1, rate: "3/7ms" }), 2 + 3 * WINDOWS - 1],

@@ -25,15 +25,23 @@ function refundAndVerify(key: TestKey, limit: Limit, units: number, before: Deci
   const max = Math.min(size, before.remaining + units);
   if (!COUNTING.includes(algorithm)) {
     assert.deepEqual(decision, before);
-  } else if (algorithm === "sliding-window") {
-    // The refund may return units of the previous window, which count only in part.
-    assert.ok(decision.remaining <= max);
   } else {
     assert.equal(decision.remaining, max);
   }
   assert.ok(decision.remaining >= before.remaining && decision.remaining <= size);
   assert.deepEqual(key.peek(0), decision);
   return decision;
+}
+
+/** A sliding window does not know when the other units of a span were taken, so they may last a twentieth longer. */
+function assertUndone(limit: Limit, decision: Decision, before: Decision): void {
+  const { algorithm, limit: size, windowUs } = numbersOf(limit);
+  const joinsRequests = algorithm === "sliding-window" && size > 20;
+  const delayMs = joinsRequests ? decision.resetAfterMs - before.resetAfterMs : 0;
+
+  assert.ok(delayMs >= 0 && delayMs <= Math.ceil(windowUs / 20_000), `${delayMs} ms later`);
+  const expected = { ...before, resetAfterMs: before.resetAfterMs + delayMs };
+  assert.deepEqual(decision, expected, "as before it was taken");
 }
 
 /** The requests of a history take these actions in turn. */
@@ -64,7 +72,7 @@ for (const algorithm of ALGORITHMS) {
 
           const isTaken = cost > 0 && key.check(cost).allowed;
           if (isTaken && action === "check and undo" && supportsRefunds) {
-            assert.deepEqual(key.refund(cost).decision, before, "as before it was taken");
+            assertUndone(limit, key.refund(cost).decision, before);
             coverage.undidCheck += 1;
             key.check(cost);
           }

@@ -68,13 +68,13 @@ runSteps(
   "sliding window: raised, then lowered",
   [sliding(6)],
   [
-    [0, 6, true, 0, 0, 120_000],
+    [0, 6, true, 0, 0, 60_000],
     [sliding(8)],
-    [0, 2, true, 0, 0, 120_000],
-    [sliding(4)],
-    // Five of the previous 8 units must return to leave room under 4: 5/8 of a minute.
-    [60_000, 1, false, 0, 37_500, 60_000],
-    [97_500, 1, true, 0, 0, 82_500],
+    [10_000, 2, true, 0, 0, 60_000],
+    [sliding(2)],
+    // The first 6 units leave too little room under 2.
+    [60_000, 1, false, 0, 10_000, 10_000],
+    [70_000, 1, true, 1, 0, 60_000],
   ],
 );
 

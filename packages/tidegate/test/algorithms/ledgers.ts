@@ -34,7 +34,6 @@ export function createLedger(limit: Limit, rule?: Rule): Ledger {
     case "calendar-window":
       return createWindowLedger((now) => numbersOf(limit).calendar.boundariesAround(now)[1]!);
     case "sliding-window":
-      return createWindowLedger(alignedStartOf, windowUs);
     case "sliding-log":
       return createLogLedger(windowUs);
     default:
@@ -45,9 +44,8 @@ export function createLedger(limit: Limit, rule?: Rule): Ledger {
 /**
  * Counts the units of each window.
  * @param startOf returns the start of the window of an instant.
- * @param slidingUs the length of a sliding window, whose previous window counts in part. It is 0 for other windows.
  */
-function createWindowLedger(startOf: (now: number) => number, slidingUs = 0): Ledger {
+function createWindowLedger(startOf: (now: number) => number): Ledger {
   const countsByStart = new Map<number, number>();
   const countAt = (start: number) => countsByStart.get(start) ?? 0;
   const add = (start: number, units: number) => {
@@ -57,27 +55,8 @@ function createWindowLedger(startOf: (now: number) => number, slidingUs = 0): Le
   return {
     take: (now, units) => add(startOf(now), units),
     charge: (now, units) => add(startOf(now), units),
-
-    give(now, units, takenAt) {
-      const start = startOf(now);
-      const oldestCountedStart = start - slidingUs;
-      if (takenAt === LATEST) {
-        const fromCurrent = Math.min(units, countAt(start));
-        add(start, -fromCurrent);
-        if (slidingUs > 0) add(oldestCountedStart, fromCurrent - units);
-      } else if (startOf(takenAt) >= oldestCountedStart) {
-        add(startOf(takenAt), -units);
-      }
-    },
-
-    used(now) {
-      const start = startOf(now);
-      if (slidingUs === 0) return countAt(start);
-
-      const overlapUs = BigInt(start + slidingUs - now);
-      const previous = BigInt(countAt(start - slidingUs));
-      return countAt(start) + Number(ceilDivide(previous * overlapUs, BigInt(slidingUs)));
-    },
+    give: (now, units, takenAt) => add(startOf(takenAt === LATEST ? now : takenAt), -units),
+    used: (now) => countAt(startOf(now)),
   };
 }
 

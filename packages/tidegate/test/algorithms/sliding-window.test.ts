@@ -1,139 +1,95 @@
-// A sliding window counts units in aligned windows. Those of the previous window still count, but return evenly during
-// the current one. In the tables a row is one check of the same key, and the clock jumps to its time, also backwards.
-// `resetAfterMs` is the time until all units are back, and a `retryAfterMs` of null means that no wait helps.
-//
-// The last tests use an "open key", which runs the algorithm without a store and shows its waits in microseconds.
+// A sliding window keeps a log of spans. In the tables a row is one check of the same key, and the clock jumps to its
+// time. `resetAfterMs` is the time until all units are back, and a `retryAfterMs` of null means that no wait helps.
 
 import assert from "node:assert/strict";
-import { slidingWindow } from "tidegate";
+import { slidingLog, slidingWindow } from "tidegate";
 import { test } from "vitest";
 import { runSteps } from "../support/step-table.ts";
 import { createOpenKey } from "../support/test-key.ts";
 import { boundaryFrom, START_US } from "../support/traffic.ts";
 
-// After a full window, one of its six units returns every 10 seconds.
-const sixAMinute = slidingWindow({ limit: 6, window: "1m" });
+const hundredAMinute = slidingWindow({ limit: 100, window: "1m" });
+const threeAMinute = slidingWindow({ limit: 3, window: "1m" });
+const MINUTE_US = 60_000_000;
 
 // Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
-  "sliding window: units of the previous window return gradually",
-  [sixAMinute],
+  "sliding window: the units of a span leave in the steps of its requests",
+  [hundredAMinute],
   [
-    [0, 6, true, 0, 0, 120_000],
-    [59_999, 1, false, 0, 10_001, 60_001],
-    [60_000, 0, true, 0, 0, 60_000],
-    [60_000, 1, false, 0, 10_000, 60_000],
-    [69_999.999, 1, false, 0, 1, 50_001],
-    [70_000, 1, true, 0, 0, 110_000],
-    [75_000, 1, false, 0, 5_000, 105_000],
-    [75_000, 5, false, 0, 45_000, 105_000],
-    [75_000, 6, false, 0, 105_000, 105_000],
-    [80_000, 1, true, 0, 0, 100_000],
-    [119_999, 4, false, 3, 1, 60_001],
-    [119_999, 3, true, 0, 0, 60_001],
-    // The window that has just ended took 5 units, so one returns every 12 seconds.
-    [120_000, 2, false, 1, 12_000, 60_000],
-    [120_000, 1, true, 0, 0, 120_000],
-    [240_000, 6, true, 0, 0, 120_000],
+    [0, 20, true, 80, 0, 60_000],
+    [500, 20, true, 60, 0, 60_000],
+    [2_000, 20, true, 40, 0, 60_000],
+    // This is a twentieth of the window after the first request, so it starts a new span.
+    [3_000, 40, true, 0, 0, 60_000],
+    [59_999, 20, false, 0, 1, 3_001],
+    [60_000, 21, false, 20, 1_000, 3_000],
+    [61_000, 61, false, 40, 2_000, 2_000],
+    [62_000, 60, true, 0, 0, 60_000],
+    [63_000, 0, true, 40, 0, 59_000],
+    [63_000, 101, false, 40, null, 59_000],
   ],
 );
 
 runSteps(
-  "sliding window: a cost of 0 peeks, a cost above the limit is never allowed",
-  [sixAMinute],
+  "sliding window: a small limit is exact",
+  [threeAMinute],
   [
-    [0, 0, true, 6, 0, 0],
-    [0, 7, false, 6, null, 0],
-    [0, 6, true, 0, 0, 120_000],
-    [0, 0, true, 0, 0, 120_000],
-    [60_000, 1_000_000_000, false, 0, null, 60_000],
+    [0, 1, true, 2, 0, 60_000],
+    [100, 1, true, 1, 0, 60_000],
+    [2_000, 1, true, 0, 0, 60_000],
+    [60_000, 2, false, 1, 100, 2_000],
+    [60_100, 2, true, 0, 0, 60_000],
   ],
 );
 
 runSteps(
-  "sliding window: one less than twice the limit fits into a window's length",
-  [sixAMinute],
+  "sliding window: its spans become the entries of a log, and the reverse",
+  [threeAMinute],
   [
-    [59_999, 6, true, 0, 0, 60_001],
-    [119_998, 5, true, 0, 0, 60_002],
-    [119_998, 1, false, 0, 2, 60_002],
+    [50_000, 1, true, 2, 0, 60_000],
+    [70_000, 2, true, 0, 0, 60_000],
+    [slidingLog({ limit: 3, window: "1m" })],
+    [80_000, 1, false, 0, 30_000, 50_000],
+    [110_000, 1, true, 0, 0, 60_000],
+    [threeAMinute],
+    [120_000, 2, false, 0, 10_000, 50_000],
+    [120_000, 3, false, 0, 50_000, 50_000],
   ],
 );
 
-runSteps(
-  "sliding window: a clock that jitters at the boundary allows nothing twice",
-  [sixAMinute],
-  [
-    [60_000, 6, true, 0, 0, 120_000],
-    [59_990, 1, false, 0, 70_010, 120_010],
-    [60_001, 1, false, 0, 69_999, 119_999],
-    [130_000, 1, true, 0, 0, 110_000],
-  ],
-);
+test("sliding window: a job that sends 80 every 61 seconds gets them all", () => {
+  const key = createOpenKey(hundredAMinute);
+  for (let request = 0; request < 8_000; request += 1) {
+    const now = START_US + Math.floor(request / 80) * 61_000_000 + (request % 80) * 5_000;
+    assert.ok(key.take(now, 1), `request ${request}`);
+  }
+});
 
-runSteps(
-  "sliding window: a clock step back of an hour keeps the counts",
-  [sixAMinute],
-  [
-    [3_600_000, 6, true, 0, 0, 120_000],
-    [30_000, 1, false, 0, 40_000, 90_000],
-    [70_000, 1, true, 0, 0, 110_000],
-  ],
-);
+test("sliding window: a flood that starts at 0:59 gets the limit in any minute, and no more", () => {
+  const key = createOpenKey(hundredAMinute);
+  const start = boundaryFrom(hundredAMinute, START_US) - 1_000_000;
+  const allowed: number[] = [];
+  for (let now = start; now < start + 10 * MINUTE_US; now += 10_000) {
+    if (key.take(now, 1)) allowed.push(now);
+  }
 
-runSteps(
-  "sliding window: a clock stepped forward two windows gives one limit, no more",
-  [sixAMinute],
-  [
-    [0, 6, true, 0, 0, 120_000],
-    [119_999, 5, true, 0, 0, 60_001],
-    [240_000, 6, true, 0, 0, 120_000],
-    [240_000, 1, false, 0, 70_000, 120_000],
-  ],
-);
+  assert.equal(allowed.length, 1_000);
+  assert.ok(allowed.slice(100).every((time, index) => time - allowed[index]! >= MINUTE_US));
+});
 
-const SECOND_US = 1_000_000;
-
-// An exact log would give all ten units back after one second.
-for (const { cost, returnsAfterUs } of [
-  { cost: 1, returnsAfterUs: 1_100_000 },
-  { cost: 5, returnsAfterUs: 1_500_000 },
-  { cost: 10, returnsAfterUs: 2_000_000 },
+for (const { limit, cost } of [
+  { limit: 100, cost: 1 },
+  { limit: 1_000, cost: 25 },
+  { limit: 1_000, cost: 500 },
+  { limit: 6_000, cost: 1 },
+  { limit: 6e14, cost: 2e12 },
 ]) {
-  test(`sliding window: of 10 units taken at the start of a window, ${cost} return later than in a log`, () => {
-    const limit = slidingWindow({ limit: 10, window: "1s" });
-    const start = boundaryFrom(limit, START_US);
-    const key = createOpenKey(limit);
-    assert.ok(key.take(start, 10));
-
-    const endOfWindow = start + SECOND_US - 1;
-    assert.equal(endOfWindow + key.waitUs(endOfWindow, cost), start + returnsAfterUs);
+  test(`sliding window: a steady caller with a cost of ${cost} gets all of ${limit}`, () => {
+    const key = createOpenKey(slidingWindow({ limit, window: "1m" }));
+    const gapUs = MINUTE_US / (limit / cost);
+    for (let now = START_US; now < START_US + 3 * MINUTE_US; now += gapUs) {
+      assert.ok(key.take(now, cost), `after ${now - START_US} µs`);
+    }
   });
 }
-
-/** Takes every unit as soon as it is available, and returns the units of each of eight windows. */
-function takeGreedily(units: number): number[] {
-  const limit = slidingWindow({ limit: units, window: "1s" });
-  const key = createOpenKey(limit);
-  const start = boundaryFrom(limit, START_US);
-  const perWindow = Array.from({ length: 8 }, () => 0);
-
-  let now = start;
-  while (now < start + perWindow.length * SECOND_US) {
-    const window = Math.floor((now - start) / SECOND_US);
-    while (perWindow[window]! <= units && key.take(now, 1)) perWindow[window]! += 1;
-    now += Math.max(key.waitUs(now, 1), 1);
-  }
-  return perWindow;
-}
-
-test("sliding window: after the first window, constant load gets one unit less than the limit", () => {
-  for (const limit of [2, 3, 7, 1_000]) {
-    const laterWindows = Array.from({ length: 7 }, () => limit - 1);
-    assert.deepEqual(takeGreedily(limit), [limit, ...laterWindows]);
-  }
-});
-
-test("sliding window: under a limit of 1, constant load gets a unit in every other window", () => {
-  assert.deepEqual(takeGreedily(1), [1, 0, 1, 0, 1, 0, 1, 0]);
-});

@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import type { Limit } from "tidegate";
 import { InMemory, type Policy } from "tidegate/internal";
 import { test } from "vitest";
-import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "./manual-clock.ts";
+import { policyOf } from "./numbers-of.ts";
 
 /** A check, and its expected decision. The delay is 0 if it is left out. */
 export type Step = [
@@ -56,11 +56,11 @@ function forEachStep<Row extends Step | PermitStep>(
 ): void {
   const clock = createServerClock(TABLE_START_US);
   const store = new InMemory({ clock });
-  let policy = createPolicy(policyName, { limits });
+  let policy = policyOf(policyName, { limits });
 
   for (const row of rows) {
     if (isChange(row)) {
-      policy = createPolicy(policyName, { limits: row });
+      policy = policyOf(policyName, { limits: row });
       continue;
     }
 

@@ -9,9 +9,8 @@ import { consumed } from "../../src/algorithms/dispatch.ts";
 import type { EntryLog } from "../../src/algorithms/state/entry-log.ts";
 import { chargeTo, freshState } from "../../src/algorithms/state/key-state.ts";
 import { giveBack, takeFrom } from "../../src/algorithms/state/receipts.ts";
-import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock, type ManualClock } from "./manual-clock.ts";
-import { numbersOf } from "./numbers-of.ts";
+import { numbersOf, policyOf } from "./numbers-of.ts";
 import { type AllowedRequest, type Burst, replay, START_US } from "./traffic.ts";
 
 /** About twenty years, so that no reservation expires during a test. */
@@ -39,7 +38,7 @@ export function createTestKey(
   const clock = createServerClock(START_US);
   // A sweep would drop expired states, which a step back of the clock must still find, as it does in an OpenKey.
   const store = new InMemory({ clock, sweepSlots: 0 });
-  const policy = createPolicy("api", { ...settings, limits });
+  const policy = policyOf("api", { ...settings, limits });
   let permitCount = 0;
 
   function keyOf(key: string): TestKey {
@@ -86,7 +85,7 @@ export function allowedRequestsOf(
 /** A key of one limit with visible state. */
 export interface OpenKey {
   readonly numbers: Float64Array;
-  /** Entries of a sliding log. */
+  /** Entries of a sliding log, or the spans of a window that has several. */
   readonly log: EntryLog;
   /** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
   waitUs(now: number, cost: number): number;
@@ -98,11 +97,11 @@ export interface OpenKey {
   give(now: number, units: number, takenAt?: number): void;
   used(now: number): number;
   resetUs(now: number): number;
+  copy(): OpenKey;
 }
 
 /** Creates a key that was never seen; a test may assign another `limit`, which keeps the state. */
-export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
-  const state = freshState([numbersOf(limit)], 0);
+export function createOpenKey(limit: Limit, state = freshState([numbersOf(limit)], 0)): OpenKey & { limit: Limit } {
   const { numbers } = state;
   const waits = new Float64Array(1);
   const compiled = (): ReturnType<typeof numbersOf>[] => [numbersOf(key.limit)];
@@ -111,7 +110,13 @@ export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
   const key = {
     limit,
     numbers,
-    log: state.entries?.[0] as EntryLog,
+    get log() {
+      return state.entries?.[0] as EntryLog;
+    },
+    copy() {
+      const entries = state.entries?.map((own) => own?.copy());
+      return createOpenKey(key.limit, { ...state, numbers: numbers.slice(), entries });
+    },
     waitUs(now: number, cost: number) {
       peek(compiled(), stateAt(now), cost, waits);
       return waits[0]!;

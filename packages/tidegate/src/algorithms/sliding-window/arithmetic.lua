@@ -154,12 +154,13 @@ local function give(limit, state, units, takenAt)
       left = left - giveFromSpan(limit, state, spans, index, left)
       index = index - 1
     end
-  elseif takenAt > expiredUpTo(limit) and takenAt <= state.last then
-    local index = 1
-    while spans[index].last < takenAt do
-      index = index + 1
+  elseif takenAt > expiredUpTo(limit) then
+    for index, span in ipairs(spans) do
+      if span.first <= takenAt and takenAt <= span.last then
+        giveFromSpan(limit, state, spans, index, units)
+        break
+      end
     end
-    giveFromSpan(limit, state, spans, index, units)
   end
   KeySpans.replaceAll(state, spans)
   dropExpired(limit, state)

@@ -165,7 +165,7 @@ export function giveSlidingWindow(
       left -= giveFromSpan(limit, state, index, left);
     }
   } else if (takenAt > expiredUpTo(limit, state)) {
-    const index = listSpans(state).findIndex(({ last }) => last >= takenAt);
+    const index = listSpans(state).findIndex(({ first, last }) => first <= takenAt && takenAt <= last);
     if (index >= 0) giveFromSpan(limit, state, index, units);
   }
   summarize(limit, state);

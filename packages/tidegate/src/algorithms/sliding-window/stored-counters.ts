@@ -30,12 +30,9 @@ export function fromCounters(
   [start, count, previous]: Counters,
   now: number,
 ): WindowSpan[] {
+  // The estimate rounds up, so the first unit of the previous window leaves only after one step.
+  const previousFirst = start - windowUs + Math.floor((windowUs - 1) / previous);
   const last = Math.max(Math.min(now, start + windowUs) - 1, start);
-  const spans = [spread(previous, start - windowUs, start - 1), spread(count, start, last)];
+  const spans = [createSpan(previousFirst, start - 1, previous), createSpan(start, last, count)];
   return spans.filter(({ units }) => units > 0);
-}
-
-/** The estimate rounds up, so its first unit leaves only after one step. */
-function spread(units: number, from: number, last: number): WindowSpan {
-  return createSpan(from + Math.floor((last - from) / units), last, units);
 }

@@ -63,18 +63,17 @@ function StoredSpans.endOfCounters(limit, state)
     or 0
 end
 
--- The estimate from the counters rounds up, so its first unit leaves only after one step.
-local function spread(units, from, last)
-  local first = from + math.floor((last - from) / units)
+local function spread(units, first, last)
   return { first = first, last = last, units = units, steps = WindowSpan.countSteps(units, 1) }
 end
 
 -- Gives a state one span for each counter, over the part of its window that lies before now.
 local function convertCounters(limit, state)
-  local start = state[START]
-  local last = math.max(math.min(now, start + limit.windowUs) - 1, start)
-  local previous = spread(state[PREVIOUS], start - limit.windowUs, start - 1)
-  KeySpans.replaceAll(state, { previous, spread(state[COUNT], start, last) })
+  local start, windowUs = state[START], limit.windowUs
+  -- The estimate rounds up, so the first unit of the previous window leaves only after one step.
+  local previousFirst = start - windowUs + math.floor((windowUs - 1) / state[PREVIOUS])
+  local last = math.max(math.min(now, start + windowUs) - 1, start)
+  KeySpans.replaceAll(state, { spread(state[PREVIOUS], previousFirst, start - 1), spread(state[COUNT], start, last) })
 end
 
 -- The trailer

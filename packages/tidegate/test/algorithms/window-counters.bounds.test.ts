@@ -1,16 +1,15 @@
-// A sliding window counts units in aligned windows, and assumes that those of the previous window were spread evenly.
+// Under gossip, a sliding window has two counters, and assumes that the previous window's units were spread evenly.
 // These properties bound the error of that assumption. A "span" is any stretch of time as long as a window.
 //
 // Each property runs random traffic, and fails if it met too few interesting cases. An "open key" runs the algorithm
 // without a store. All times are in microseconds.
 
 import assert from "node:assert/strict";
-import { slidingWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { ceilDivide } from "../support/bucket-oracle.ts";
-import { numbersOf } from "../support/numbers-of.ts";
+import { counterWindow, numbersOf } from "../support/numbers-of.ts";
 import { allowedRequestsOf, createOpenKey } from "../support/test-key.ts";
 import {
   type AllowedRequest,
@@ -48,13 +47,13 @@ function measureSpan(allowed: readonly AllowedRequest[], at: number, windowUs: n
   };
 }
 
-test("sliding window: a span exceeds the limit only if the end of the earlier window was busier", async () => {
+test("window counters: a span exceeds the limit only if the end of the earlier window was busier", async () => {
   let spansAboveLimit = 0;
   let unevenSpans = 0;
 
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
-      const limit = slidingWindow(rule);
+      const limit = counterWindow(rule);
       const { windowUs } = numbersOf(limit);
       const allowed = allowedRequestsOf([limit], traffic);
 
@@ -82,14 +81,14 @@ test("sliding window: a span exceeds the limit only if the end of the earlier wi
   assert.ok(unevenSpans > sized(300), `${unevenSpans} spans held more than was assumed`);
 });
 
-test("sliding window: a span that starts with a burst gets the limit and the returned part of that burst", async () => {
+test("window counters: a span that starts with a burst gets the limit and the returned part of that burst", async () => {
   let worstCases = 0;
   const thousandthsOfWindow = fc.integer({ min: 1, max: 999 });
   const tenthsOfLimit = fc.integer({ min: 1, max: 10 });
 
   await fc.assert(
     fc.property(ruleArbitrary, thousandthsOfWindow, tenthsOfLimit, (rule, thousandths, tenths) => {
-      const limit = slidingWindow(rule);
+      const limit = counterWindow(rule);
       const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
       const windowStart = boundaryFrom(limit, START_US);
@@ -112,7 +111,7 @@ test("sliding window: a span that starts with a burst gets the limit and the ret
   assert.ok(worstCases > sized(40), `${worstCases} spans held one less than twice the limit`);
 });
 
-test("sliding window: after even traffic any span allows at most the limit", async () => {
+test("window counters: after even traffic any span allows at most the limit", async () => {
   let fullSpans = 0;
 
   await fc.assert(
@@ -122,7 +121,7 @@ test("sliding window: after even traffic any span allows at most the limit", asy
       fc.integer({ min: 0, max: 999 }),
       trafficArbitrary,
       (rule, tenths, offset, traffic) => {
-        const limit = slidingWindow(rule);
+        const limit = counterWindow(rule);
         const { windowUs } = numbersOf(limit);
         const units = Math.ceil((Math.min(rule.limit, 200) * tenths) / 10);
         const key = createOpenKey(limit);
@@ -200,13 +199,13 @@ function whenWindowAllows(
   };
 }
 
-test("sliding window: units return evenly during the next window, at most a window apart from a log", async () => {
+test("window counters: units return evenly during the next window, at most a window apart from a log", async () => {
   let laterThanLog = 0;
   let earlierThanLog = 0;
 
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
-      const limit = slidingWindow(rule);
+      const limit = counterWindow(rule);
       const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
       const allowed: AllowedRequest[] = [];

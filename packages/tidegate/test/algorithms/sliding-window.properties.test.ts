@@ -1,0 +1,120 @@
+// Compares the sliding window with an exact log, under random checks, reservations, settlements and refunds. All times
+// are in microseconds.
+
+import assert from "node:assert/strict";
+import { slidingWindow } from "tidegate";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
+import { numbersOf } from "../support/numbers-of.ts";
+import { createOpenKey } from "../support/test-key.ts";
+import { START_US } from "../support/traffic.ts";
+
+const limitArbitrary = fc
+  .record({
+    limit: fc.oneof(
+      fc.integer({ min: 1, max: 20 }),
+      fc.integer({ min: 21, max: 300 }),
+      fc.constantFrom(100_000, 999_999_999_999_999),
+    ),
+    window: fc.constantFrom("7ms", "1s", "1m", "1d", "400d"),
+  })
+  .map((rule) => slidingWindow(rule));
+
+/** Most pauses are shorter than a span, and most costs are small, so that keys get many spans of several requests. */
+const stepsArbitrary = fc.array(
+  fc.record({
+    pause: fc.oneof(
+      { arbitrary: fc.integer({ min: 0, max: 40 }), weight: 20 },
+      { arbitrary: fc.integer({ min: 0, max: 1_100 }), weight: 1 },
+    ),
+    share: fc.oneof(
+      { arbitrary: fc.integer({ min: 0, max: 4 }), weight: 10 },
+      { arbitrary: fc.integer({ min: 0, max: 100 }), weight: 1 },
+    ),
+    /** Which earlier request is settled at half its cost, counted from the newest. */
+    settles: fc.option(fc.integer({ min: 0, max: 30 }), { freq: 2 }),
+  }),
+  { minLength: 50, maxLength: 200 },
+);
+
+/** Runs the steps, and calls `inspect` before each request. It gets the units of an exact log over any length. */
+async function forEachRequest(inspect, { withSettlements }) {
+  const property = fc.property(limitArbitrary, stepsArbitrary, (written, steps) => {
+    const { limit, windowUs } = numbersOf(written);
+    const key = createOpenKey(written);
+    const log = [];
+    let now = START_US;
+    const exactUsed = (lengthUs) =>
+      log.reduce((sum, { at, units }) => (now - at < lengthUs ? sum + units : sum), 0);
+
+    for (const { pause, share, settles } of steps) {
+      now += Math.floor((windowUs * pause) / 1_000);
+      const cost = Math.max(Math.floor((limit * share) / 100), 1);
+      inspect({ key, now, cost, limit, windowUs, exactUsed });
+      if (key.take(now, cost)) log.push({ at: now, units: cost });
+
+      const settled = withSettlements && settles !== null ? log.at(-1 - settles) : undefined;
+      if (settled !== undefined && now - settled.at < 0.9 * windowUs) {
+        const given = Math.ceil(settled.units / 2);
+        if (given > 0) key.give(now, given, settled.at);
+        settled.units -= given;
+      }
+    }
+  });
+  await fc.assert(property, { numRuns: sized(400, 100) });
+}
+
+for (const withSettlements of [false, true]) {
+  const title = withSettlements ? "with settlements" : "without settlements";
+
+  test(`sliding window ${title}: each unit counts for the window, give or take a twentieth`, async () => {
+    let estimates = 0;
+    await forEachRequest(
+      ({ key, now, limit, windowUs, exactUsed }) => {
+        const slackUs = limit <= 20 ? 0 : windowUs / 20;
+        const used = key.used(now);
+        assert.ok(used >= exactUsed(windowUs - slackUs), "a unit has left too early");
+        assert.ok(used <= exactUsed(windowUs + slackUs), "a unit has left too late");
+        if (used !== exactUsed(windowUs)) estimates += 1;
+      },
+      { withSettlements },
+    );
+    assert.ok(estimates > sized(400), `${estimates} counts differed from the log`);
+  });
+
+  test(`sliding window ${title}: a request passes after its wait, and not a microsecond earlier`, async () => {
+    let waits = 0;
+    await forEachRequest(
+      ({ key, now, cost }) => {
+        const waitUs = key.waitUs(now, cost);
+        if (waitUs === 0) return;
+
+        waits += 1;
+        const later = key.copy();
+        assert.equal(later.waitUs(now + waitUs - 1, cost), 1);
+        assert.equal(later.waitUs(now + waitUs, cost), 0);
+      },
+      { withSettlements },
+    );
+    assert.ok(waits > sized(400), `${waits} waits`);
+  });
+}
+
+test("sliding window: a key has at most 21 spans", () => {
+  const key = createOpenKey(slidingWindow({ limit: 1_000_000, window: "1s" }));
+  let maxSpans = 0;
+  for (let now = START_US; now < START_US + 3_000_000; now += 1_000) {
+    key.take(now, 1);
+    maxSpans = Math.max(maxSpans, key.log?.size ?? 1);
+  }
+  assert.equal(maxSpans, 21);
+});
+
+test("sliding window: charges beyond a small limit add at most 21 spans", () => {
+  const key = createOpenKey(slidingWindow({ limit: 5, window: "1s" }));
+  for (let now = START_US; now < START_US + 3_000_000; now += 1_000) {
+    key.charge(now, 1);
+    assert.ok((key.log?.size ?? 1) <= 20 + 21);
+  }
+});
