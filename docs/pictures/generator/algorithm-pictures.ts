@@ -7,7 +7,6 @@ import {
   type Limit,
   leakyBucket,
   slidingLog,
-  slidingWindow,
   tokenBucket,
 } from "tidegate";
 import { drawPicture, type Span } from "./draw-picture.ts";
@@ -55,15 +54,8 @@ const SUBJECTS: readonly Subject[] = [
     windows: ALIGNED,
   },
   {
-    name: "sliding-window",
-    title: "Sliding window",
-    written: `slidingWindow({ limit: ${LIMIT}, window: "${window}" }), as a limit above 20 is counted`,
-    limit: slidingWindow({ limit: LIMIT, window: `${WINDOW_MS}ms` }),
-    windows: ALIGNED,
-  },
-  {
     name: "sliding-log",
-    title: "Sliding log",
+    title: "Sliding window or log",
     written: `slidingLog({ limit: ${LIMIT}, window: "${window}" })`,
     limit: slidingLog({ limit: LIMIT, window: `${WINDOW_MS}ms` }),
     windows: [],

@@ -42,9 +42,7 @@ const CRASHES_EVERY = 5;
 export async function runAlgorithm(limit: Limit, startMs = START_MS): Promise<Run> {
   let nowMs = 0;
   const clock = { ...manualClock(), now: () => (startMs + nowMs) * 1_000 };
-  // Under the other coordinations, a sliding window this small would be counted as a log.
-  const coordination = limit.algorithm === "sliding-window" ? "gossip" : "local";
-  const limiter = createLimiter({ coordination, policies: { api: { limits: [limit] } }, clock });
+  const limiter = createLimiter({ policies: { api: { limits: [limit] } }, clock });
   const request = { policy: "api", key: "user:42" };
   const holds = limit.algorithm === "concurrency";
   const due = offeredAtMs();

@@ -50,7 +50,7 @@ export class StaleCounts {
   }
 }
 
-/** Shorter counts expire by themselves in time. A debt or a sliding window lasts for two windows at most. */
+/** Shorter counts expire by themselves in time. A debt lasts for two windows at most. */
 function mayBecomeStale({ policy }: Part): boolean {
   const hasLongLimit = policy.limits.some(({ windowUs }) => 2 * windowUs > STALE_AFTER_US);
   return hasLongLimit && hasFallback(policy.onStoreFailure);
