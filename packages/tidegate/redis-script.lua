@@ -43,9 +43,9 @@ for position = 1, #values do
         repeat
           local cost2 = cost < 0 and -1 - cost or cost
           local header = policies[policyAt + 1]
-          local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_valueWithLedger, result_sections = false, true, header, 0, now, #header + 1, false, nil, nil
+          local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_older, result_summary, result_laterSections = false, true, header, 0, now, #header + 1, false, nil, nil, ''
           if key_value and find(key_value, header, 1, true) ~= 1 then result_isDeferred = true end
-          local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond, cursor_trailerAt, cursor_sectionAt = policyAt + 2, policyAt + policies[policyAt] - 1, nil, nil, nil, nil
+          local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond, cursor_lastAt = policyAt + 2, policyAt + policies[policyAt] - 1, nil, nil, key_value and #key_value
           while cursor_limitAt < cursor_lastItemAt and not result_isDeferred do
             repeat
               local limitAt = cursor_limitAt
@@ -143,8 +143,8 @@ for position = 1, #values do
                 local capacity = policies[limitAt + 1]
                 local windowUs = policies[limitAt + 2]
                 cursor_limitAt = limitAt + 3
-                local state_1, state_2, state_3, state_total, state_older, state_spanBytes, state_first, state_last, state_units, state_steps, state_expired = 0, 0, 0
-                state_total, state_older, state_spanBytes = 0, '', 18
+                local state_1, state_2, state_3, state_total, state_older, state_spanBytes, state_first, state_last, state_units, state_steps, state_expired, state_oldestAt = 0, 0, 0
+                state_total, state_older, state_spanBytes = 0, '', 16
                 state_first, state_last, state_units, state_steps = 0, 0, 0, 0
                 if key_value then
                   if not (#key_value >= result_offset + 23) then
@@ -158,37 +158,37 @@ for position = 1, #values do
                     break
                   end
                   do
-                    if not cursor_trailerAt then
-                      local trailerAt = #key_value + 1
-                      if #key_value > 45 then
-                        local bytes, lastByte = unpackNumbers('<HB', key_value, trailerAt - 3)
-                        if lastByte == 255 and bytes < #key_value then trailerAt = trailerAt - bytes end
-                      end
-                      cursor_trailerAt, cursor_sectionAt = trailerAt, trailerAt
-                    end
-                    local nextAt
+                    local before
                     repeat
-                      local olderAt = cursor_sectionAt + 45
-                      if olderAt > #key_value then
-                        nextAt = nil
+                      local olderEnd = cursor_lastAt - 48
+                      if olderEnd < 0 then
+                        before = nil
                         break
                       end
-                      local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', key_value, cursor_sectionAt)
-                      local nextAt2 = olderAt + olderBytes
-                      local isWhole = nextAt2 <= #key_value and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
-                      local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
-                      if checksum ~= -1 - state_1 - state_2 - state_3 or not (isWhole and hasValidNumbers) then
-                        nextAt = nil
+                      local total, first, last, units, steps, spanBytes, olderBytes, checksum = unpackNumbers('<ddddHHI4d', key_value, olderEnd + 1)
+                      local before2 = olderEnd - olderBytes
+                      local hasValidNumbers = steps <= units and units <= total and (last - first + total >= 0 and last - first + total < 2 ^ 53)
+                      if not (checksum == -1 - state_1 - state_2 - state_3 and before2 >= 0 and hasValidNumbers) then
+                        before = nil
                         break
                       end
                       state_total, state_first, state_last, state_units, state_steps = total, first, last, units, steps
-                      state_older, state_spanBytes = olderBytes > 0 and string.sub(key_value, olderAt, nextAt2 - 1) or '', spanBytes
-                      nextAt = nextAt2
+                      if olderBytes > 0 then
+                        if not ((spanBytes == 16 or spanBytes == 32) and olderBytes % spanBytes == 0) then
+                          before = nil
+                          break
+                        end
+                        state_older, state_spanBytes = string.sub(key_value, before2 + 1, olderEnd), spanBytes
+                      end
+                      before = before2
                     until true
-                    cursor_sectionAt, result_isDeferred = nextAt, not nextAt
+                    if not before then
+                      result_isDeferred = true
+                      break
+                    end
+                    cursor_lastAt = before
                   end
-                  if result_isDeferred then break end
-                  local oldEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
+                  local oldEnd = (state_2 > 0 or state_total > 0 and state_last >= state_1) and state_1 + 2 * windowUs or (state_3 > 0 or state_total > 0) and state_1 + windowUs or 0
                   if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
                 end
                 do
@@ -204,7 +204,7 @@ for position = 1, #values do
                   local steps = state_total or math.floor(state_total / 1 + 0.5)
                   local steps2 = steps > 65535 and 65535 or steps
                   local all_units = state_total
-                  state_total, state_older, state_spanBytes = 0, '', 18
+                  state_total, state_older, state_spanBytes = 0, '', 16
                   state_first, state_last, state_units, state_steps = 0, 0, 0, 0
                   state_total = state_total - state_units + all_units
                   state_first, state_last, state_units, state_steps = time2, time2, all_units, steps2
@@ -212,8 +212,13 @@ for position = 1, #values do
                 repeat
                   state_expired = 0
                   if state_last <= now - windowUs then
-                    state_total, state_older, state_spanBytes = 0, '', 18
+                    state_total, state_older, state_spanBytes = 0, '', 16
                     state_first, state_last, state_units, state_steps = 0, 0, 0, 0
+                    state_oldestAt = now
+                    break
+                  end
+                  if #state_older == 0 and state_first > now - windowUs then
+                    state_oldestAt = state_first
                     break
                   end
                   local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
@@ -223,7 +228,7 @@ for position = 1, #values do
                       if offset > #state_older then
                         oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
                       else
-                        local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                        local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_older, offset)
                         oldest_first, oldest_last, oldest_units, oldest_steps = first, first + lengthUs, units, steps
                       end
                     end
@@ -244,7 +249,7 @@ for position = 1, #values do
                     count = count2 > 0 and count2 or 0
                   until true
                   local units = count == 0 and 0 or count == oldest_steps and oldest_units or math.floor(oldest_units * count / oldest_steps)
-                  state_expired = units
+                  state_expired, state_oldestAt = units, oldest_first > now - windowUs + 1 and oldest_first or now - windowUs + 1
                 until true
                 local waitUs
                 repeat
@@ -265,7 +270,7 @@ for position = 1, #values do
                       if offset > #state_older then
                         span_first, span_last, span_units, span_steps = state_first, state_last, state_units, state_steps
                       else
-                        local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                        local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_older, offset)
                         span_first, span_last, span_units, span_steps = first, first + lengthUs, units, steps
                       end
                     end
@@ -303,9 +308,9 @@ for position = 1, #values do
                   do
                     local time2 = now > state_last and now or state_last
                     if time2 >= state_1 then
-                      state_2 = state_2 + cost2 < 0 and 0 or state_2 + cost2 > 4000000000000000 and 4000000000000000 or state_2 + cost2
+                      state_2 = state_2 + cost2
                     else
-                      state_3 = state_3 + cost2 < 0 and 0 or state_3 + cost2 > 4000000000000000 and 4000000000000000 or state_3 + cost2
+                      state_3 = state_3 + cost2
                     end
                     local newest_first, newest_last, newest_units, newest_steps = state_first, state_last, state_units, state_steps
                     local first = time2 < newest_first and time2 or newest_first
@@ -328,17 +333,17 @@ for position = 1, #values do
                       repeat
                         if state_units == 0 then break end
                         local lengthUs = state_last - state_first
-                        if state_spanBytes == 18 and (lengthUs >= 2 ^ 32 or state_units >= 2 ^ 32) then
+                        if state_spanBytes == 16 and not (lengthUs < 2 ^ 32 and state_units < 2 ^ 16) then
                           do
                             local wide = ''
-                            for offset = 1, #state_older, 18 do
-                              local first2, lengthUs2, units, steps3 = unpackNumbers('<dI4I4H', state_older, offset)
-                              wide = wide .. pack('<dddH', first2, lengthUs2, units, steps3)
+                            for offset = 1, #state_older, 16 do
+                              local first2, lengthUs2, units, steps3 = unpackNumbers('<dI4HH', state_older, offset)
+                              wide = wide .. pack('<dddd', first2, lengthUs2, units, steps3)
                             end
-                            state_older, state_spanBytes = wide, 26
+                            state_older, state_spanBytes = wide, 32
                           end
                         end
-                        state_older = state_older .. pack(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_first, lengthUs, state_units, state_steps)
+                        state_older = state_older .. pack(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_first, lengthUs, state_units, state_steps)
                         state_units = 0
                       until true
                       state_total = state_total - state_units + cost2
@@ -346,72 +351,76 @@ for position = 1, #values do
                     end
                   end
                 end
-                local newEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
+                local newEnd = (state_2 > 0 or state_total > 0 and state_last >= state_1) and state_1 + 2 * windowUs or (state_3 > 0 or state_total > 0) and state_1 + windowUs or 0
                 if newEnd > result_newEnd then result_newEnd = newEnd end
                 do
-                  do
-                    local last, units, first
-                    repeat
-                      if state_total == 0 then
-                        last, units, first = 0, 0, 0
-                        break
-                      end
+                  local last, units, first
+                  repeat
+                    if state_total == 0 then
+                      last, units, first = 0, 0, 0
+                      break
+                    end
+                    local units2, first2 = state_total - state_expired, state_oldestAt
+                    if units2 == capacity then
                       local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
                       do
                         local offset = 0 * state_spanBytes + 1
                         if offset > #state_older then
                           oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
                         else
-                          local first2, lengthUs, units2, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
-                          oldest_first, oldest_last, oldest_units, oldest_steps = first2, first2 + lengthUs, units2, steps
+                          local first3, lengthUs, units3, steps = unpackNumbers(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_older, offset)
+                          oldest_first, oldest_last, oldest_units, oldest_steps = first3, first3 + lengthUs, units3, steps
                         end
                       end
-                      local first2
+                      local time2
                       repeat
-                        local units2 = state_expired + 1
-                        if units2 == 1 and oldest_steps > 1 then
-                          first2 = oldest_first
+                        local units3 = state_expired + 1
+                        if units3 == 1 and oldest_steps > 1 then
+                          time2 = oldest_first
                           break
                         end
-                        local step = math.min(math.ceil(units2 * oldest_steps / oldest_units), oldest_steps)
+                        local step = math.min(math.ceil(units3 * oldest_steps / oldest_units), oldest_steps)
                         local reachedUnits = step == 0 and 0 or step == oldest_steps and oldest_units or math.floor(oldest_units * step / oldest_steps)
-                        if reachedUnits < units2 then step = step + 1 end
-                        local time2 = oldest_last - math.floor((oldest_steps - step) * (oldest_last - oldest_first) / (oldest_steps > 1 and oldest_steps - 1 or 1))
+                        if reachedUnits < units3 then step = step + 1 end
+                        local time3 = oldest_last - math.floor((oldest_steps - step) * (oldest_last - oldest_first) / (oldest_steps > 1 and oldest_steps - 1 or 1))
                         local reachedSteps
                         repeat
-                          if time2 >= oldest_last then
+                          if time3 >= oldest_last then
                             reachedSteps = oldest_steps
                             break
-                          elseif time2 < oldest_first then
+                          elseif time3 < oldest_first then
                             reachedSteps = 0
                             break
                           end
-                          local count = oldest_steps - math.ceil((oldest_last - time2) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
+                          local count = oldest_steps - math.ceil((oldest_last - time3) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
                           reachedSteps = count > 0 and count or 0
                         until true
-                        first2 = reachedSteps < step and time2 + 1 or time2
+                        time2 = reachedSteps < step and time3 + 1 or time3
                       until true
-                      last, units, first = state_last, state_total - state_expired, first2
-                    until true
-                    do
-                      local item = 2 * (last - now) or last
-                      length = length + 1
-                      items[length] = item
+                      first2 = time2
                     end
+                    last, units, first = state_last, units2, first2
+                  until true
+                  do
+                    local item = 2 * (last - now) or last
                     length = length + 1
-                    items[length] = units
-                    length = length + 1
-                    items[length] = first
-                    do
-                      local item = waitUs == 2 ^ 1024 and -1 or waitUs
-                      length = length + 1
-                      items[length] = item
-                    end
+                    items[length] = item
                   end
-                  local checksum, olderBytes = -1 - state_1 - state_2 - state_3, #state_older
-                  local head = pack('<dddddHBH', checksum, state_total, state_first, state_last, state_units, state_steps, state_spanBytes, olderBytes)
-                  local section = head .. state_older
-                  result_sections = result_sections and result_sections .. section or section
+                  length = length + 1
+                  items[length] = units
+                  length = length + 1
+                  items[length] = first
+                  do
+                    local item = waitUs == 2 ^ 1024 and -1 or waitUs
+                    length = length + 1
+                    items[length] = item
+                  end
+                end
+                do
+                  if result_summary then result_laterSections = result_older .. result_summary .. result_laterSections end
+                  local checksum = -1 - state_1 - state_2 - state_3
+                  local summary = pack('<ddddHHI4d', state_total, state_first, state_last, state_units, state_steps, state_spanBytes, #state_older, checksum)
+                  result_older, result_summary = state_older, summary
                 end
                 if cursor_pendingFirst then
                   result_value = pack('<c0ddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3)
@@ -590,10 +599,9 @@ for position = 1, #values do
               end
             until true
           end
-          if key_value and (cursor_trailerAt or #key_value + 1) > result_offset and not result_isDeferred then
+          if key_value and cursor_lastAt >= result_offset and not result_isDeferred then
             repeat
-              local oldValue = cursor_trailerAt and string.sub(key_value, 1, cursor_trailerAt - 1) or key_value
-              result_valueWithLedger = oldValue
+              local oldValue = result_summary and string.sub(key_value, 1, cursor_lastAt) or key_value
               local ledgerEnd = #oldValue >= result_offset + 23 and (#oldValue - result_offset + 1) % 8 == 0 and unpackNumbers('<d', oldValue, result_offset)
               if not (ledgerEnd and (ledgerEnd >= 0 and ledgerEnd < 2 ^ 53)) then
                 result_isDeferred = true
@@ -605,12 +613,7 @@ for position = 1, #values do
               result_newEnd = ledgerEnd > result_newEnd and ledgerEnd or result_newEnd
             until true
           end
-          if result_sections and not result_isDeferred then
-            local padding = result_valueWithLedger and string.rep('\000', -(#result_sections + 3) % 8) or ''
-            local footer = pack('<HB', #result_sections + #padding + 3, 255)
-            local value = result_value .. result_sections .. padding .. footer
-            result_value = value
-          end
+          if result_summary then result_value = result_value .. result_older .. result_summary .. result_laterSections end
           local needsSecondAttempt = false
           if result_isDeferred or result_mayHaveHolds and (not result_isAllowed or cost < 0 or policies[policyAt + policies[policyAt] - 1] == 'watch') then
             key_isDeferred = true
@@ -683,9 +686,9 @@ while policyAtByKey2 and list[commandAt] == 'T' do
     local part_cost, part_policyAt, part_answerAt = list[partAt + 1], policyAtByKey2[position], length
     local oldValue = values[position]
     local header = policies[part_policyAt + 1]
-    local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_periodStart, result_valueWithLedger, result_sections = false, true, header, 0, now, #header + 1, false, 0, nil, nil
+    local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_periodStart, result_valueWithLedger, result_older, result_summary, result_laterSections = false, true, header, 0, now, #header + 1, false, 0, nil, nil, nil, ''
     if oldValue and find(oldValue, header, 1, true) ~= 1 then result_isDeferred = true end
-    local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond, cursor_trailerAt, cursor_sectionAt = part_policyAt + 2, part_policyAt + policies[part_policyAt] - 1, nil, nil, nil, nil
+    local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond, cursor_lastAt = part_policyAt + 2, part_policyAt + policies[part_policyAt] - 1, nil, nil, oldValue and #oldValue
     while cursor_limitAt < cursor_lastItemAt and not result_isDeferred do
       repeat
         local limitAt = cursor_limitAt
@@ -779,8 +782,8 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           local capacity = policies[limitAt + 1]
           local windowUs = policies[limitAt + 2]
           cursor_limitAt = limitAt + 3
-          local state_1, state_2, state_3, state_total, state_older, state_spanBytes, state_first, state_last, state_units, state_steps, state_expired = 0, 0, 0
-          state_total, state_older, state_spanBytes = 0, '', 18
+          local state_1, state_2, state_3, state_total, state_older, state_spanBytes, state_first, state_last, state_units, state_steps, state_expired, state_oldestAt = 0, 0, 0
+          state_total, state_older, state_spanBytes = 0, '', 16
           state_first, state_last, state_units, state_steps = 0, 0, 0, 0
           if oldValue then
             if not (#oldValue >= result_offset + 23) then
@@ -794,37 +797,37 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               break
             end
             do
-              if not cursor_trailerAt then
-                local trailerAt = #oldValue + 1
-                if #oldValue > 45 then
-                  local bytes, lastByte = unpackNumbers('<HB', oldValue, trailerAt - 3)
-                  if lastByte == 255 and bytes < #oldValue then trailerAt = trailerAt - bytes end
-                end
-                cursor_trailerAt, cursor_sectionAt = trailerAt, trailerAt
-              end
-              local nextAt
+              local before
               repeat
-                local olderAt = cursor_sectionAt + 45
-                if olderAt > #oldValue then
-                  nextAt = nil
+                local olderEnd = cursor_lastAt - 48
+                if olderEnd < 0 then
+                  before = nil
                   break
                 end
-                local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', oldValue, cursor_sectionAt)
-                local nextAt2 = olderAt + olderBytes
-                local isWhole = nextAt2 <= #oldValue and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
-                local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
-                if checksum ~= -1 - state_1 - state_2 - state_3 or not (isWhole and hasValidNumbers) then
-                  nextAt = nil
+                local total, first, last, units, steps, spanBytes, olderBytes, checksum = unpackNumbers('<ddddHHI4d', oldValue, olderEnd + 1)
+                local before2 = olderEnd - olderBytes
+                local hasValidNumbers = steps <= units and units <= total and (last - first + total >= 0 and last - first + total < 2 ^ 53)
+                if not (checksum == -1 - state_1 - state_2 - state_3 and before2 >= 0 and hasValidNumbers) then
+                  before = nil
                   break
                 end
                 state_total, state_first, state_last, state_units, state_steps = total, first, last, units, steps
-                state_older, state_spanBytes = olderBytes > 0 and string.sub(oldValue, olderAt, nextAt2 - 1) or '', spanBytes
-                nextAt = nextAt2
+                if olderBytes > 0 then
+                  if not ((spanBytes == 16 or spanBytes == 32) and olderBytes % spanBytes == 0) then
+                    before = nil
+                    break
+                  end
+                  state_older, state_spanBytes = string.sub(oldValue, before2 + 1, olderEnd), spanBytes
+                end
+                before = before2
               until true
-              cursor_sectionAt, result_isDeferred = nextAt, not nextAt
+              if not before then
+                result_isDeferred = true
+                break
+              end
+              cursor_lastAt = before
             end
-            if result_isDeferred then break end
-            local oldEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
+            local oldEnd = (state_2 > 0 or state_total > 0 and state_last >= state_1) and state_1 + 2 * windowUs or (state_3 > 0 or state_total > 0) and state_1 + windowUs or 0
             if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
           end
           do
@@ -840,7 +843,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             local steps = state_total or math.floor(state_total / 1 + 0.5)
             local steps2 = steps > 65535 and 65535 or steps
             local all_units = state_total
-            state_total, state_older, state_spanBytes = 0, '', 18
+            state_total, state_older, state_spanBytes = 0, '', 16
             state_first, state_last, state_units, state_steps = 0, 0, 0, 0
             state_total = state_total - state_units + all_units
             state_first, state_last, state_units, state_steps = time2, time2, all_units, steps2
@@ -848,8 +851,13 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           repeat
             state_expired = 0
             if state_last <= now - windowUs then
-              state_total, state_older, state_spanBytes = 0, '', 18
+              state_total, state_older, state_spanBytes = 0, '', 16
               state_first, state_last, state_units, state_steps = 0, 0, 0, 0
+              state_oldestAt = now
+              break
+            end
+            if #state_older == 0 and state_first > now - windowUs then
+              state_oldestAt = state_first
               break
             end
             local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
@@ -859,7 +867,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
                 if offset > #state_older then
                   oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
                 else
-                  local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                  local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_older, offset)
                   oldest_first, oldest_last, oldest_units, oldest_steps = first, first + lengthUs, units, steps
                 end
               end
@@ -880,7 +888,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               count = count2 > 0 and count2 or 0
             until true
             local units = count == 0 and 0 or count == oldest_steps and oldest_units or math.floor(oldest_units * count / oldest_steps)
-            state_expired = units
+            state_expired, state_oldestAt = units, oldest_first > now - windowUs + 1 and oldest_first or now - windowUs + 1
           until true
           local waitUs
           repeat
@@ -901,7 +909,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
                 if offset > #state_older then
                   span_first, span_last, span_units, span_steps = state_first, state_last, state_units, state_steps
                 else
-                  local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
+                  local first, lengthUs, units, steps = unpackNumbers(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_older, offset)
                   span_first, span_last, span_units, span_steps = first, first + lengthUs, units, steps
                 end
               end
@@ -939,9 +947,9 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             do
               local time2 = now > state_last and now or state_last
               if time2 >= state_1 then
-                state_2 = state_2 + part_cost < 0 and 0 or state_2 + part_cost > 4000000000000000 and 4000000000000000 or state_2 + part_cost
+                state_2 = state_2 + part_cost
               else
-                state_3 = state_3 + part_cost < 0 and 0 or state_3 + part_cost > 4000000000000000 and 4000000000000000 or state_3 + part_cost
+                state_3 = state_3 + part_cost
               end
               local newest_first, newest_last, newest_units, newest_steps = state_first, state_last, state_units, state_steps
               local first = time2 < newest_first and time2 or newest_first
@@ -964,17 +972,17 @@ while policyAtByKey2 and list[commandAt] == 'T' do
                 repeat
                   if state_units == 0 then break end
                   local lengthUs = state_last - state_first
-                  if state_spanBytes == 18 and (lengthUs >= 2 ^ 32 or state_units >= 2 ^ 32) then
+                  if state_spanBytes == 16 and not (lengthUs < 2 ^ 32 and state_units < 2 ^ 16) then
                     do
                       local wide = ''
-                      for offset = 1, #state_older, 18 do
-                        local first2, lengthUs2, units, steps3 = unpackNumbers('<dI4I4H', state_older, offset)
-                        wide = wide .. pack('<dddH', first2, lengthUs2, units, steps3)
+                      for offset = 1, #state_older, 16 do
+                        local first2, lengthUs2, units, steps3 = unpackNumbers('<dI4HH', state_older, offset)
+                        wide = wide .. pack('<dddd', first2, lengthUs2, units, steps3)
                       end
-                      state_older, state_spanBytes = wide, 26
+                      state_older, state_spanBytes = wide, 32
                     end
                   end
-                  state_older = state_older .. pack(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_first, lengthUs, state_units, state_steps)
+                  state_older = state_older .. pack(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_first, lengthUs, state_units, state_steps)
                   state_units = 0
                 until true
                 state_total = state_total - state_units + part_cost
@@ -982,64 +990,68 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               end
             end
           end
-          local newEnd = (state_total > 0 and state_last + windowUs or 0) > (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0) and (state_total > 0 and state_last + windowUs or 0) or (state_2 > 0 and state_1 + 2 * windowUs or state_3 > 0 and state_1 + windowUs or 0)
+          local newEnd = (state_2 > 0 or state_total > 0 and state_last >= state_1) and state_1 + 2 * windowUs or (state_3 > 0 or state_total > 0) and state_1 + windowUs or 0
           if newEnd > result_newEnd then result_newEnd = newEnd end
           do
-            do
-              local last, units, first
-              repeat
-                if state_total == 0 then
-                  last, units, first = 0, 0, 0
-                  break
-                end
+            local last, units, first
+            repeat
+              if state_total == 0 then
+                last, units, first = 0, 0, 0
+                break
+              end
+              local units2, first2 = state_total - state_expired, state_oldestAt
+              if units2 == capacity then
                 local oldest_first, oldest_last, oldest_units, oldest_steps = 0, 0, 0, 0
                 do
                   local offset = 0 * state_spanBytes + 1
                   if offset > #state_older then
                     oldest_first, oldest_last, oldest_units, oldest_steps = state_first, state_last, state_units, state_steps
                   else
-                    local first2, lengthUs, units2, steps = unpackNumbers(state_spanBytes == 18 and '<dI4I4H' or '<dddH', state_older, offset)
-                    oldest_first, oldest_last, oldest_units, oldest_steps = first2, first2 + lengthUs, units2, steps
+                    local first3, lengthUs, units3, steps = unpackNumbers(state_spanBytes == 16 and '<dI4HH' or '<dddd', state_older, offset)
+                    oldest_first, oldest_last, oldest_units, oldest_steps = first3, first3 + lengthUs, units3, steps
                   end
                 end
-                local first2
+                local time2
                 repeat
-                  local units2 = state_expired + 1
-                  if units2 == 1 and oldest_steps > 1 then
-                    first2 = oldest_first
+                  local units3 = state_expired + 1
+                  if units3 == 1 and oldest_steps > 1 then
+                    time2 = oldest_first
                     break
                   end
-                  local step = math.min(math.ceil(units2 * oldest_steps / oldest_units), oldest_steps)
+                  local step = math.min(math.ceil(units3 * oldest_steps / oldest_units), oldest_steps)
                   local reachedUnits = step == 0 and 0 or step == oldest_steps and oldest_units or math.floor(oldest_units * step / oldest_steps)
-                  if reachedUnits < units2 then step = step + 1 end
-                  local time2 = oldest_last - math.floor((oldest_steps - step) * (oldest_last - oldest_first) / (oldest_steps > 1 and oldest_steps - 1 or 1))
+                  if reachedUnits < units3 then step = step + 1 end
+                  local time3 = oldest_last - math.floor((oldest_steps - step) * (oldest_last - oldest_first) / (oldest_steps > 1 and oldest_steps - 1 or 1))
                   local reachedSteps
                   repeat
-                    if time2 >= oldest_last then
+                    if time3 >= oldest_last then
                       reachedSteps = oldest_steps
                       break
-                    elseif time2 < oldest_first then
+                    elseif time3 < oldest_first then
                       reachedSteps = 0
                       break
                     end
-                    local count = oldest_steps - math.ceil((oldest_last - time2) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
+                    local count = oldest_steps - math.ceil((oldest_last - time3) * (oldest_steps > 1 and oldest_steps - 1 or 1) / (oldest_last - oldest_first))
                     reachedSteps = count > 0 and count or 0
                   until true
-                  first2 = reachedSteps < step and time2 + 1 or time2
+                  time2 = reachedSteps < step and time3 + 1 or time3
                 until true
-                last, units, first = state_last, state_total - state_expired, first2
-              until true
-              length = length + 1
-              items[length] = last
-              length = length + 1
-              items[length] = units
-              length = length + 1
-              items[length] = first
-            end
-            local checksum, olderBytes = -1 - state_1 - state_2 - state_3, #state_older
-            local head = pack('<dddddHBH', checksum, state_total, state_first, state_last, state_units, state_steps, state_spanBytes, olderBytes)
-            local section = head .. state_older
-            result_sections = result_sections and result_sections .. section or section
+                first2 = time2
+              end
+              last, units, first = state_last, units2, first2
+            until true
+            length = length + 1
+            items[length] = last
+            length = length + 1
+            items[length] = units
+            length = length + 1
+            items[length] = first
+          end
+          do
+            if result_summary then result_laterSections = result_older .. result_summary .. result_laterSections end
+            local checksum = -1 - state_1 - state_2 - state_3
+            local summary = pack('<ddddHHI4d', state_total, state_first, state_last, state_units, state_steps, state_spanBytes, #state_older, checksum)
+            result_older, result_summary = state_older, summary
           end
           if cursor_pendingFirst then
             result_value = pack('<c0ddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3)
@@ -1210,9 +1222,9 @@ while policyAtByKey2 and list[commandAt] == 'T' do
         end
       until true
     end
-    if oldValue and (cursor_trailerAt or #oldValue + 1) > result_offset and not result_isDeferred then
+    if oldValue and cursor_lastAt >= result_offset and not result_isDeferred then
       repeat
-        local oldValue2 = cursor_trailerAt and string.sub(oldValue, 1, cursor_trailerAt - 1) or oldValue
+        local oldValue2 = result_summary and string.sub(oldValue, 1, cursor_lastAt) or oldValue
         result_valueWithLedger = oldValue2
         local ledgerEnd = #oldValue2 >= result_offset + 23 and (#oldValue2 - result_offset + 1) % 8 == 0 and unpackNumbers('<d', oldValue2, result_offset)
         if not (ledgerEnd and (ledgerEnd >= 0 and ledgerEnd < 2 ^ 53)) then
@@ -1308,15 +1320,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
         take_recordedParts = take_recordedParts .. recordedPart
       until true
     end
-    do
-      local hasLedger = result_valueWithLedger or take_recordPosition
-      if result_sections and not result_isDeferred then
-        local padding = hasLedger and string.rep('\000', -(#result_sections + 3) % 8) or ''
-        local footer = pack('<HB', #result_sections + #padding + 3, 255)
-        local value = result_value .. result_sections .. padding .. footer
-        result_value = value
-      end
-    end
+    if result_summary then result_value = result_value .. result_older .. result_summary .. result_laterSections end
     if not (result_isAllowed and not result_isDeferred) then
       isTaken = false
       break
@@ -1382,9 +1386,9 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 108 then
+    if n <= 107 then
       if n <= 61 then
         if n <= 38 then
           if n <= 26 then
@@ -1398,7 +1402,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[161](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasSpans = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[160](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasSpans = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1450,9 +1454,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[144](position, cost) -- checkOnce
+                              F[143](position, cost) -- checkOnce
                             end
-                          elseif costs then F[144](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[143](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1465,28 +1469,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[122] -- Settle.run
+                          run = F[121] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[199] -- TakeOrCharge.run
+                          run = F[198] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
-                          run = F[98] -- Extend.run
+                          run = F[97] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[157] -- Give.run
+                          run = F[156] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[181] -- ResetKey.run
+                          run = F[180] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[145] -- blockKey
+                          run = F[144] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[201] -- Usage.run
+                          run = F[200] -- Usage.run
                           break
                         end
-                        run = F[146] -- peekKeys
+                        run = F[145] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1503,9 +1507,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[159](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[158](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[160](levelsBefore, F[159](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[159](levelsBefore, F[158](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1515,7 +1519,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[165](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[164](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1524,7 +1528,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[179](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[178](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1535,7 +1539,7 @@ if nextKey or list and list[commandAt] then
                             end
                             value, neededUntil = header .. states .. (not ledger and key.endedLedger or ''), neededUntil2
                           until true
-                          if key.policy.hasSpans then value = F[74](value, key.limits, key.states, key.ledger or key.endedLedger) end -- StoredSpans.appendAll
+                          if key.policy.hasSpans then value = F[73](value, key.limits, key.states) end -- StoredSpans.appendAll
                           local latest, limits = 0, key.policy.limits
                           for index = 1, #limits do
                             local limit = limits[index]
@@ -1588,21 +1592,22 @@ if nextKey or list and list[commandAt] then
                       end
                     end
                     if key.value then
-                      key.value, key.trailer = F[72](key.value) -- StoredSpans.split
+                      local value, trailer = F[71](key.value) -- StoredSpans.split
+                      key.value, key.trailer = value, trailer
                       local isRead
                       repeat
-                        local policy2, value = key.policy, key.value
+                        local policy2, value2 = key.policy, key.value
                         local statesAt = #policy2.header + 1
-                        if not (#value >= statesAt + (8 * policy2.width - 1)) or find(value, policy2.header, 1, true) ~= 1 then
+                        if not (#value2 >= statesAt + (8 * policy2.width - 1)) or find(value2, policy2.header, 1, true) ~= 1 then
                           isRead = false
                           break
                         end
                         local offset = statesAt
-                        local limits, value2 = key.policy.limits, key.value
+                        local limits, value3 = key.policy.limits, key.value
                         local states = { nil }
                         for index = 1, #limits do
                           local algorithm = limits[index].algorithm
-                          local state = F[4](value2, offset, algorithm.width, algorithm.format) -- Numbers.read
+                          local state = F[4](value3, offset, algorithm.width, algorithm.format) -- Numbers.read
                           if not state then
                             states = nil
                             break
@@ -1610,7 +1615,7 @@ if nextKey or list and list[commandAt] then
                           states[index] = state
                           offset = offset + 8 * algorithm.width
                         end
-                        if states and key.policy.hasSpans then F[73](limits, states, key.trailer) end -- StoredSpans.readAll
+                        if states and key.policy.hasSpans then F[72](limits, states, key.trailer) end -- StoredSpans.readAll
                         if not states then
                           isRead = false
                           break
@@ -1622,24 +1627,24 @@ if nextKey or list and list[commandAt] then
                           local instant = limit.algorithm.unusedFrom(limit, key.states[index])
                           if instant > latest then latest = instant end
                         end
-                        local ledgerEnd = offset <= #value and F[15](key, offset) or 0 -- Ledger.load
+                        local ledgerEnd = offset <= #value2 and F[15](key, offset) or 0 -- Ledger.load
                         key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                         isRead = true
                       until true
-                      if isRead or F[102](key) then return key end -- readUnusualValue
+                      if isRead or F[101](key) then return key end -- readUnusualValue
                       hasSkippedCount = true
                     end
                     key.states, key.metadata = { nil }, NONE
                     for index = 1, #key.limits do
                       local limit = key.limits[index]
-                      key.states[index] = F[95](limit) -- Algorithms.newState
-                      if limit.entries and not isPeek then F[97](limit.entries) end -- Entries.delete
+                      key.states[index] = F[94](limit) -- Algorithms.newState
+                      if limit.entries and not isPeek then F[96](limit.entries) end -- Entries.delete
                     end
                     return key
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[107](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[106](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1655,7 +1660,7 @@ if nextKey or list and list[commandAt] then
                       local algorithm = limit.algorithm
                       algorithm.advance(limit, state)
                       local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[85](limit, state, cost)) end -- TokenBucket.waitForSlot
+                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[84](limit, state, cost)) end -- TokenBucket.waitForSlot
                       if waitUs > 0 then
                         waits = waits or {}
                         waits[index] = waitUs
@@ -1667,12 +1672,12 @@ if nextKey or list and list[commandAt] then
                   end
                   F[6] = function(key, flags, details) -- PartAnswer.push
                     local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[100](key) or 0 -- Holds.heldUnits
+                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[99](key) or 0 -- Holds.heldUnits
                     if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                     length = length + 1
                     items[length] = flags
                     for index = 1, #key.states do
-                      local state = F[106](key, index) -- KeyState.summarize
+                      local state = F[105](key, index) -- KeyState.summarize
                       for number = 1, #state do
                         do
                           local item = state[number]
@@ -1698,8 +1703,8 @@ if nextKey or list and list[commandAt] then
                       end
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
-                        local mark = units and F[106](key, index)[limit.algorithm.mark] or 0 -- KeyState.summarize
-                        if details.refunds and limit.isTokenBucket then mark = F[175](details.refunds[index], mark) end -- Refunds.issueMark
+                        local mark = units and F[105](key, index)[limit.algorithm.mark] or 0 -- KeyState.summarize
+                        if details.refunds and limit.isTokenBucket then mark = F[174](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1769,28 +1774,28 @@ if nextKey or list and list[commandAt] then
                         options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[116](position, ttlUs, request, hash), isReservation, waiter and F[168](waiter), served, tombstoneAt and values[tombstoneAt] and F[124](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[115](position, ttlUs, request, hash), isReservation, waiter and F[167](waiter), served, tombstoneAt and values[tombstoneAt] and F[123](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
                     if options_tombstone == 'cancelled' then
-                      F[130](3, now + 1000) -- pushRetryStatus
-                      F[128](parts) -- Answers.pushPeeks
+                      F[129](3, now + 1000) -- pushRetryStatus
+                      F[127](parts) -- Answers.pushPeeks
                       return
                     elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[132](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[131](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[133](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[132](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[127](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[126](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[169](queue) -- readOldest
+                        local oldest = F[168](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1833,13 +1838,13 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[123](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[122](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
-                              if key.policy.hasCounts then F[167](key) end -- Metadata.storeChoice
+                              if key.policy.hasCounts then F[166](key) end -- Metadata.storeChoice
                             end
-                            F[104](key, cost) -- KeyState.chargeInactive
+                            F[103](key, cost) -- KeyState.chargeInactive
                           else
                             F[10](key, cost, permit, details and details.units) -- KeyState.take
                           end
@@ -1880,7 +1885,7 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[170](options_waiter, index) -- OldestWaiters.isBehind
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[169](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1893,7 +1898,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[116](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[115](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1904,13 +1909,13 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #limits do
                       local limit, state = limits[index], states[index]
                       local units, take = cost, limit.algorithm.take
-                      if limit.isSoft then units, take = F[103](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                      if limit.isSoft then units, take = F[102](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                       if units > 0 then take(limit, state, units, permit) end
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
-                    F[104](key, cost) -- KeyState.chargeInactive
+                    F[103](key, cost) -- KeyState.chargeInactive
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[167](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[166](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1922,7 +1927,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[119](reference.position, head .. encodedParts, ttlUs) -- Records.store
+                  F[118](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1966,7 +1971,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[178](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[177](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1986,7 +1991,7 @@ if nextKey or list and list[commandAt] then
                   end, advance = function(limit, state)
                     local untilFullUs = state[1] - now
                     if untilFullUs < limit.capacity * limit.unitUs then return end
-                    local ceiling = F[81](limit, state) -- ceilingOf
+                    local ceiling = F[80](limit, state) -- ceilingOf
                     local allTicks = ceiling * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local maxUs = ceiling * limit.unitUs + (allTicks - ticks) / limit.rate
@@ -2000,9 +2005,9 @@ if nextKey or list and list[commandAt] then
                     local spareUs = spare * limit.unitUs + (allTicks - ticks) / limit.rate
                     local waitUs = state[2] % limit.rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                     return waitUs > 0 and waitUs or 0
-                  end, take = F[18], charge = F[84], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
+                  end, take = F[18], charge = F[83], give = function(limit, state, units, mark, isRollback) -- takeFromBucket, charge
                     if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.unitUs > 0) then return 0 end
-                    local given = units <= limit.capacity and units or math.min(units, F[82](limit)) -- maxUnits
+                    local given = units <= limit.capacity and units or math.min(units, F[81](limit)) -- maxUnits
                     local allTicks = given * limit.unitTicks
                     local ticks = allTicks % limit.rate
                     local givenUs, givenTicks = given * limit.unitUs + (allTicks - ticks) / limit.rate, ticks
@@ -2017,7 +2022,7 @@ if nextKey or list and list[commandAt] then
                         gainedUs = oldFullAt > now and oldFullAt - now + 1 or 0
                         break
                       end
-                      F[83](limit, state, fullAt, ticks2, F[81](limit, state)) -- writeFullAt, ceilingOf
+                      F[82](limit, state, fullAt, ticks2, F[80](limit, state)) -- writeFullAt, ceilingOf
                       gainedUs = givenTicks > 0 and oldFullAt - fullAt + 1 or oldFullAt - fullAt
                     until true
                     return gainedUs
@@ -2030,7 +2035,7 @@ if nextKey or list and list[commandAt] then
                   local allTicks = units * limit.unitTicks + state[2] % limit.rate
                   local ticks = allTicks % limit.rate
                   local fullAt = state[1] + units * limit.unitUs + (allTicks - ticks) / limit.rate
-                  F[83](limit, state, fullAt, ticks, limit.capacity) -- writeFullAt
+                  F[82](limit, state, fullAt, ticks, limit.capacity) -- writeFullAt
                 end
                 F[19] = function(limit, state) -- consumedOfBucket
                   local untilFullUs, ticks = state[1] - now, state[2] % limit.rate
@@ -2095,19 +2100,19 @@ if nextKey or list and list[commandAt] then
                     if cost == 0 or missing <= 0 then return 0 end
                     if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
                     return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                  end, take = F[91], charge = F[92], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                  end, take = F[90], charge = F[91], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
                     local start = math.abs(mark)
                     if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
                       local given = math.min(units, state[5])
                       state[2] = state[2] - given
                       state[5] = state[5] - given
                     else
-                      F[94](limit, state, units, start) -- WindowCount.give
+                      F[93](limit, state, units, start) -- WindowCount.give
                       state[5] = math.min(state[5], state[2])
                       if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
                     end
                     if state[5] == 0 then state[6] = 0 end
-                  end, consumed = F[90], unusedFrom = function(limit, state) -- WindowCount.consumed
+                  end, consumed = F[89], unusedFrom = function(limit, state) -- WindowCount.consumed
                     local allReturnAt = state[6]
                     if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
                     if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
@@ -2118,7 +2123,7 @@ if nextKey or list and list[commandAt] then
             elseif n <= 24 then
               F[24] = function(limit, state, span) -- CalendarWindow.chargeSpan
                 local start, ends = state[1], state[3]
-                if span.ends - start > ends - span.ends then return F[93](state, span.units) end -- WindowCount.takeUpTo
+                if span.ends - start > ends - span.ends then return F[92](state, span.units) end -- WindowCount.takeUpTo
                 if limit.keepsPrevious and span.ends - (start - (ends - start)) > start - span.ends then state[4] = math.min(state[4] + span.units, 4000000000000000) end
                 return 0
               end
@@ -2297,7 +2302,7 @@ if nextKey or list and list[commandAt] then
                 if cost > limit.capacity then return 2 ^ 1024 end
                 if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
                 return state[1] + limit.windowUs - now
-              end, take = F[91], charge = F[92], give = F[94], consumed = F[90], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+              end, take = F[90], charge = F[91], give = F[93], consumed = F[89], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
                 return state[2] > 0 and state[1] + limit.windowUs or 0
               end }
             end
@@ -2306,7 +2311,7 @@ if nextKey or list and list[commandAt] then
               local opensWindow = limit.gridUs == 1 and state[2] == 0 and span.ends > now
               if opensWindow then state[1] = math.min(span.ends - limit.windowUs, now) end
               if not (span.ends - state[1] > state[1] + limit.windowUs - span.ends) then return 0 end
-              return F[93](state, span.units) -- WindowCount.takeUpTo
+              return F[92](state, span.units) -- WindowCount.takeUpTo
             end
           end
         elseif n <= 49 then
@@ -2349,7 +2354,7 @@ if nextKey or list and list[commandAt] then
                 if limit.isReadOnly then
                   limit.skip = 2 ^ 31
                 else
-                  F[97](limit.entries) -- Entries.delete
+                  F[96](limit.entries) -- Entries.delete
                 end
               end
             else
@@ -2526,7 +2531,7 @@ if nextKey or list and list[commandAt] then
           if n <= 52 then
             if n <= 50 then
               F[50] = function(time2, units) -- instantSpan
-                local steps = F[75](units, 1) -- WindowSpan.countSteps
+                local steps = F[74](units, 1) -- WindowSpan.countSteps
                 return { first = time2, last = time2, units = units, steps = steps }
               end
             elseif n <= 51 then
@@ -2534,6 +2539,11 @@ if nextKey or list and list[commandAt] then
                 state.expired = 0
                 if state.last <= now - limit.windowUs then
                   F[61](state) -- KeySpans.clear
+                  state.oldestAt = now
+                  return
+                end
+                if #state.older == 0 and state.first > now - limit.windowUs then
+                  state.oldestAt = state.first
                   return
                 end
                 local oldest = F[49]() -- emptySpan
@@ -2547,8 +2557,8 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 until not hasExpired
-                local expired = F[78](oldest, now - limit.windowUs) -- WindowSpan.unitsUpTo
-                state.expired = expired
+                local expired = F[77](oldest, now - limit.windowUs) -- WindowSpan.unitsUpTo
+                state.expired, state.oldestAt = expired, oldest.first > now - limit.windowUs + 1 and oldest.first or now - limit.windowUs + 1
               end
             else
               F[52] = function(limit, state, span, units, time2) -- tryJoin
@@ -2558,7 +2568,7 @@ if nextKey or list and list[commandAt] then
                 local isWithin = first == span.first and last == span.last
                 local canJoin = span.units > 0 and (isWithin or not isExact and 20 * (last - first) < limit.windowUs)
                 if canJoin then
-                  local steps = F[75](span.units + units, units) -- WindowSpan.countSteps
+                  local steps = F[74](span.units + units, units) -- WindowSpan.countSteps
                   span.first, span.last, span.units, span.steps = first, last, span.units + units, steps
                 end
                 return canJoin
@@ -2581,9 +2591,13 @@ if nextKey or list and list[commandAt] then
           elseif n <= 54 then
             F[54] = function(limit, state, spans, index, units) -- giveFromSpan
               local span = spans[index]
-              local given = math.min(units, span.units - F[78](span, now - limit.windowUs)) -- WindowSpan.unitsUpTo
-              spans[index] = F[80](span, now - limit.windowUs, given) -- WindowSpan.cut
-              F[67](state, -given, span.last) -- StoredSpans.count
+              local given = math.min(units, span.units - F[77](span, now - limit.windowUs)) -- WindowSpan.unitsUpTo
+              spans[index] = F[79](span, now - limit.windowUs, given) -- WindowSpan.cut
+              do
+                local time2 = span.last
+                F[67](state, -given, time2) -- StoredSpans.count
+                state[2], state[3] = math.max(state[2], 0), math.max(state[3], 0)
+              end
               return given
             end
           else
@@ -2623,7 +2637,7 @@ if nextKey or list and list[commandAt] then
                   F[62](state, index, span) -- KeySpans.read
                   if leaving <= span.units then break end
                 end
-                local time2 = F[79](span, leaving) -- WindowSpan.timeOfUnit
+                local time2 = F[78](span, leaving) -- WindowSpan.timeOfUnit
                 return time2 - (now - limit.windowUs) > 1 and time2 - (now - limit.windowUs) or 1
               end, take = F[53], charge = function(limit, state, units) -- take
                 local charged = math.min(units, 4000000000000000 - state.total)
@@ -2649,16 +2663,20 @@ if nextKey or list and list[commandAt] then
               end, consumed = function(_limit, state)
                 return state.total - state.expired
               end, unusedFrom = function(limit, state)
-                return (state.total > 0 and state.last + limit.windowUs or 0) > (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0) and (state.total > 0 and state.last + limit.windowUs or 0) or (state[2] > 0 and state[1] + 2 * limit.windowUs or state[3] > 0 and state[1] + limit.windowUs or 0)
+                return (state[2] > 0 or state.total > 0 and state.last >= state[1]) and state[1] + 2 * limit.windowUs or (state[3] > 0 or state.total > 0) and state[1] + limit.windowUs or 0
               end }
             end
           elseif n <= 57 then
             F[57] = function(limit, state) -- SlidingWindow.summarize
               if state.total == 0 then return 0, 0, 0 end
-              local oldest = F[49]() -- emptySpan
-              F[62](state, 1, oldest) -- KeySpans.read
-              local first = F[79](oldest, state.expired + 1) -- WindowSpan.timeOfUnit
-              return state.last, state.total - state.expired, first
+              local units, first = state.total - state.expired, state.oldestAt
+              if units == limit.capacity then
+                local oldest = F[49]() -- emptySpan
+                F[62](state, 1, oldest) -- KeySpans.read
+                local time2 = F[78](oldest, state.expired + 1) -- WindowSpan.timeOfUnit
+                first = time2
+              end
+              return state.last, units, first
             end
           else
             F[58] = function(state, time2) -- SlidingWindow.unitsAfter
@@ -2690,12 +2708,12 @@ if nextKey or list and list[commandAt] then
             local list2 = {}
             for _2, whole in ipairs(F[65](state)) do -- KeySpans.list
               if whole.last > now - limit.windowUs then
-                local span = F[80](whole, now - limit.windowUs, 0) -- WindowSpan.cut
+                local span = F[79](whole, now - limit.windowUs, 0) -- WindowSpan.cut
                 local isShort = 20 * (span.last - span.first) < limit.windowUs
                 local count, before = isShort and 1 or math.min(span.steps, 20), 0
                 for piece = 1, count do
                   local upTo = math.floor(span.units * piece / count + 0.5)
-                  list2[#list2 + 1] = { units = upTo - before, ends = F[79](span, upTo) + limit.windowUs } -- WindowSpan.timeOfUnit
+                  list2[#list2 + 1] = { units = upTo - before, ends = F[78](span, upTo) + limit.windowUs } -- WindowSpan.timeOfUnit
                   before = upTo
                 end
               end
@@ -2704,7 +2722,7 @@ if nextKey or list and list[commandAt] then
           end
         else
           F[61] = function(state) -- KeySpans.clear
-            state.total, state.older, state.spanBytes = 0, '', 18
+            state.total, state.older, state.spanBytes = 0, '', 16
             state.first, state.last, state.units, state.steps = 0, 0, 0, 0
           end
         end
@@ -2718,7 +2736,7 @@ if nextKey or list and list[commandAt] then
                   if offset > #state.older then
                     span.first, span.last, span.units, span.steps = state.first, state.last, state.units, state.steps
                   else
-                    local first, lengthUs, units, steps = unpackNumbers(state.spanBytes == 18 and '<dI4I4H' or '<dddH', state.older, offset)
+                    local first, lengthUs, units, steps = unpackNumbers(state.spanBytes == 16 and '<dI4HH' or '<dddd', state.older, offset)
                     span.first, span.last, span.units, span.steps = first, first + lengthUs, units, steps
                   end
                 end
@@ -2732,17 +2750,17 @@ if nextKey or list and list[commandAt] then
               F[64] = function(state) -- KeySpans.closeNewest
                 if state.units == 0 then return end
                 local lengthUs = state.last - state.first
-                if state.spanBytes == 18 and (lengthUs >= 2 ^ 32 or state.units >= 2 ^ 32) then
+                if state.spanBytes == 16 and not (lengthUs < 2 ^ 32 and state.units < 2 ^ 16) then
                   do
                     local wide = ''
-                    for offset = 1, #state.older, 18 do
-                      local first, lengthUs2, units, steps = unpackNumbers('<dI4I4H', state.older, offset)
-                      wide = wide .. pack('<dddH', first, lengthUs2, units, steps)
+                    for offset = 1, #state.older, 16 do
+                      local first, lengthUs2, units, steps = unpackNumbers('<dI4HH', state.older, offset)
+                      wide = wide .. pack('<dddd', first, lengthUs2, units, steps)
                     end
-                    state.older, state.spanBytes = wide, 26
+                    state.older, state.spanBytes = wide, 32
                   end
                 end
-                state.older = state.older .. pack(state.spanBytes == 18 and '<dI4I4H' or '<dddH', state.first, lengthUs, state.units, state.steps)
+                state.older = state.older .. pack(state.spanBytes == 16 and '<dI4HH' or '<dddd', state.first, lengthUs, state.units, state.steps)
                 state.units = 0
               end
             elseif n <= 65 then
@@ -2769,218 +2787,214 @@ if nextKey or list and list[commandAt] then
             if n <= 67 then
               F[67] = function(state, units, time2) -- StoredSpans.count
                 if time2 >= state[1] then
-                  state[2] = state[2] + units < 0 and 0 or state[2] + units > 4000000000000000 and 4000000000000000 or state[2] + units
+                  state[2] = state[2] + units
                 else
-                  state[3] = state[3] + units < 0 and 0 or state[3] + units > 4000000000000000 and 4000000000000000 or state[3] + units
+                  state[3] = state[3] + units
                 end
               end
             elseif n <= 68 then
               F[68] = function(units, first, last) -- spread
-                return { first = first, last = last, units = units, steps = F[75](units, 1) } -- WindowSpan.countSteps
+                return { first = first, last = last, units = units, steps = F[74](units, 1) } -- WindowSpan.countSteps
               end
             else
-              F[69] = function(state, text, offset) -- StoredSpans.readSection
-                local olderAt = offset + 45
-                if olderAt > #text then return nil end
-                local checksum, total, first, last, units, steps, spanBytes, olderBytes = unpackNumbers('<dddddHBH', text, offset)
-                local nextAt = olderAt + olderBytes
-                local isWhole = nextAt <= #text and ((spanBytes == 18 or spanBytes == 26) and olderBytes % spanBytes == 0)
-                local hasValidNumbers = total >= 0 and total < 2 ^ 53 and (last >= 0 and last < 2 ^ 53) and first <= last and steps <= units and units <= total
-                if checksum ~= -1 - state[1] - state[2] - state[3] or not (isWhole and hasValidNumbers) then return nil end
+              F[69] = function(state, text, lastAt) -- StoredSpans.readSection
+                local olderEnd = lastAt - 48
+                if olderEnd < 0 then return nil end
+                local total, first, last, units, steps, spanBytes, olderBytes, checksum = unpackNumbers('<ddddHHI4d', text, olderEnd + 1)
+                local before = olderEnd - olderBytes
+                local hasValidNumbers = steps <= units and units <= total and (last - first + total >= 0 and last - first + total < 2 ^ 53)
+                if not (checksum == -1 - state[1] - state[2] - state[3] and before >= 0 and hasValidNumbers) then return nil end
                 state.total, state.first, state.last, state.units, state.steps = total, first, last, units, steps
-                state.older, state.spanBytes = olderBytes > 0 and string.sub(text, olderAt, nextAt - 1) or '', spanBytes
-                return nextAt
+                if olderBytes > 0 then
+                  if not ((spanBytes == 16 or spanBytes == 32) and olderBytes % spanBytes == 0) then return nil end
+                  state.older, state.spanBytes = string.sub(text, before + 1, olderEnd), spanBytes
+                end
+                return before
               end
             end
           elseif n <= 70 then
-            F[70] = function(state) -- StoredSpans.encodeSection
-              local checksum, olderBytes = -1 - state[1] - state[2] - state[3], #state.older
+            F[70] = function(state) -- StoredSpans.encodeSummary
               local first, last, units, steps = state.first, state.last, state.units, state.steps
-              local head = pack('<dddddHBH', checksum, state.total, first, last, units, steps, state.spanBytes, olderBytes)
-              return head .. state.older
+              local checksum = -1 - state[1] - state[2] - state[3]
+              return pack('<ddddHHI4d', state.total, first, last, units, steps, state.spanBytes, #state.older, checksum)
             end
           elseif n <= 71 then
-            F[71] = function(value, sections, hasLedger) -- StoredSpans.append
-              local padding = hasLedger and string.rep('\000', -(#sections + 3) % 8) or ''
-              local footer = pack('<HB', #sections + #padding + 3, 255)
-              return value .. sections .. padding .. footer
+            F[71] = function(value) -- StoredSpans.split
+              local lastAt = #value
+              while lastAt > 48 do
+                local olderBytes, checksum = unpackNumbers('<I4d', value, lastAt - 11)
+                if not (checksum < 0 and olderBytes < lastAt - 48) then break end
+                lastAt = lastAt - 48 - olderBytes
+              end
+              if lastAt == #value then return value, '' end
+              return string.sub(value, 1, lastAt), string.sub(value, lastAt + 1)
             end
           else
-            F[72] = function(value) -- StoredSpans.split
-              local trailerAt = #value + 1
-              if #value > 45 then
-                local bytes, lastByte = unpackNumbers('<HB', value, trailerAt - 3)
-                if lastByte == 255 and bytes < #value then trailerAt = trailerAt - bytes end
+            F[72] = function(limits, states, trailer) -- StoredSpans.readAll
+              local lastAt = #trailer
+              for index = 1, #limits do
+                if limits[index].hasSpans then
+                  F[61](states[index]) -- KeySpans.clear
+                  lastAt = lastAt and F[69](states[index], trailer, lastAt) -- StoredSpans.readSection
+                  if not lastAt then
+                    do
+                      local limit = limits[index]
+                      local state = states[index]
+                      local start, windowUs = state[1], limit.windowUs
+                      local previousFirst = start - windowUs + math.floor((windowUs - 1) / state[3])
+                      local last = math.max(math.min(now, start + windowUs) - 1, start)
+                      F[66](state, { F[68](state[3], previousFirst, start - 1), F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread, spread
+                    end
+                  end
+                end
               end
-              if trailerAt > #value then return value, '' end
-              return string.sub(value, 1, trailerAt - 1), string.sub(value, trailerAt)
             end
           end
         elseif n <= 78 then
           if n <= 75 then
             if n <= 73 then
-              F[73] = function(limits, states, trailer) -- StoredSpans.readAll
-                local offset = 1
-                for index = 1, #limits do
-                  if limits[index].hasSpans then
-                    offset = offset and F[69](states[index], trailer, offset) -- StoredSpans.readSection
-                    if not offset then
-                      do
-                        local limit = limits[index]
-                        local state = states[index]
-                        local start, windowUs = state[1], limit.windowUs
-                        local previousFirst = start - windowUs + math.floor((windowUs - 1) / state[3])
-                        local last = math.max(math.min(now, start + windowUs) - 1, start)
-                        F[66](state, { F[68](state[3], previousFirst, start - 1), F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread, spread
-                      end
-                    end
-                  end
+              F[73] = function(value, limits, states) -- StoredSpans.appendAll
+                for index = #limits, 1, -1 do
+                  if limits[index].hasSpans then value = value .. states[index].older .. F[70](states[index]) end -- StoredSpans.encodeSummary
                 end
+                return value
               end
             elseif n <= 74 then
-              F[74] = function(value, limits, states, hasLedger) -- StoredSpans.appendAll
-                local sections = ''
-                for index = 1, #limits do
-                  if limits[index].hasSpans then sections = sections .. F[70](states[index]) end -- StoredSpans.encodeSection
-                end
-                return sections == '' and value or F[71](value, sections, hasLedger) -- StoredSpans.append
-              end
-            else
-              F[75] = function(units, cost) -- WindowSpan.countSteps
+              F[74] = function(units, cost) -- WindowSpan.countSteps
                 local steps = cost == 1 and units or math.floor(units / cost + 0.5)
                 return steps > 65535 and 65535 or steps
               end
+            else
+              F[75] = function(span, time2) -- stepsUpTo
+                if time2 >= span.last then
+                  return span.steps
+                elseif time2 < span.first then return 0 end
+                local count = span.steps - math.ceil((span.last - time2) * (span.steps > 1 and span.steps - 1 or 1) / (span.last - span.first))
+                return count > 0 and count or 0
+              end
             end
           elseif n <= 76 then
-            F[76] = function(span, time2) -- stepsUpTo
-              if time2 >= span.last then
-                return span.steps
-              elseif time2 < span.first then return 0 end
-              local count = span.steps - math.ceil((span.last - time2) * (span.steps > 1 and span.steps - 1 or 1) / (span.last - span.first))
-              return count > 0 and count or 0
-            end
-          elseif n <= 77 then
-            F[77] = function(span, count) -- unitsInSteps
+            F[76] = function(span, count) -- unitsInSteps
               return count == 0 and 0 or count == span.steps and span.units or math.floor(span.units * count / span.steps)
             end
-          else
-            F[78] = function(span, time2) -- WindowSpan.unitsUpTo
-              local count = F[76](span, time2) -- stepsUpTo
-              local units = F[77](span, count) -- unitsInSteps
+          elseif n <= 77 then
+            F[77] = function(span, time2) -- WindowSpan.unitsUpTo
+              local count = F[75](span, time2) -- stepsUpTo
+              local units = F[76](span, count) -- unitsInSteps
               return units
+            end
+          else
+            F[78] = function(span, units) -- WindowSpan.timeOfUnit
+              if units == 1 and span.steps > 1 then return span.first end
+              local step = math.min(math.ceil(units * span.steps / span.units), span.steps)
+              local reachedUnits = F[76](span, step) -- unitsInSteps
+              if reachedUnits < units then step = step + 1 end
+              local time2 = span.last - math.floor((span.steps - step) * (span.last - span.first) / (span.steps > 1 and span.steps - 1 or 1))
+              local reachedSteps = F[75](span, time2) -- stepsUpTo
+              return reachedSteps < step and time2 + 1 or time2
             end
           end
         elseif n <= 81 then
           if n <= 79 then
-            F[79] = function(span, units) -- WindowSpan.timeOfUnit
-              if units == 1 and span.steps > 1 then return span.first end
-              local step = math.min(math.ceil(units * span.steps / span.units), span.steps)
-              local reachedUnits = F[77](span, step) -- unitsInSteps
-              if reachedUnits < units then step = step + 1 end
-              local time2 = span.last - math.floor((span.steps - step) * (span.last - span.first) / (span.steps > 1 and span.steps - 1 or 1))
-              local reachedSteps = F[76](span, time2) -- stepsUpTo
-              return reachedSteps < step and time2 + 1 or time2
-            end
-          elseif n <= 80 then
-            F[80] = function(span, time2, given) -- WindowSpan.cut
-              local passed = F[78](span, time2) -- WindowSpan.unitsUpTo
+            F[79] = function(span, time2, given) -- WindowSpan.cut
+              local passed = F[77](span, time2) -- WindowSpan.unitsUpTo
               local units = span.units - passed - given
-              local steps = math.min(span.steps - F[76](span, time2), units) -- stepsUpTo
-              local first = passed > 0 and F[79](span, passed + 1) or span.first -- WindowSpan.timeOfUnit
+              local steps = math.min(span.steps - F[75](span, time2), units) -- stepsUpTo
+              local first = passed > 0 and F[78](span, passed + 1) or span.first -- WindowSpan.timeOfUnit
               return { first = first, last = span.last, units = units, steps = steps }
             end
-          else
-            F[81] = function(limit, state) -- ceilingOf
+          elseif n <= 80 then
+            F[80] = function(limit, state) -- ceilingOf
               return math.max((state[2] - state[2] % limit.rate) / limit.rate, limit.capacity)
+            end
+          else
+            F[81] = function(limit) -- maxUnits
+              local exact = math.floor(2 ^ 52 / limit.rate)
+              local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
+              return math.max(limit.capacity, math.min(exact, inTime))
             end
           end
         elseif n <= 82 then
-          F[82] = function(limit) -- maxUnits
-            local exact = math.floor(2 ^ 52 / limit.rate)
-            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
-            return math.max(limit.capacity, math.min(exact, inTime))
-          end
-        elseif n <= 83 then
-          F[83] = function(limit, state, fullAt, ticks, maxUsed) -- writeFullAt
+          F[82] = function(limit, state, fullAt, ticks, maxUsed) -- writeFullAt
             local level = ((fullAt - now) * limit.rate + ticks) / limit.periodUs
             local peak = math.ceil(level)
             state[1] = fullAt
             state[2] = (peak < maxUsed and peak or maxUsed) * limit.rate + ticks
           end
-        else
-          F[84] = function(limit, state, units) -- charge
+        elseif n <= 83 then
+          F[83] = function(limit, state, units) -- charge
             local used = F[19](limit, state) -- consumedOfBucket
-            local charged = math.min(units, math.min(2 * limit.capacity, F[82](limit)) - used) -- maxUnits
+            local charged = math.min(units, math.min(2 * limit.capacity, F[81](limit)) - used) -- maxUnits
             if charged > 0 then
               F[18](limit, state, charged) -- takeFromBucket
-              F[83](limit, state, state[1], state[2] % limit.rate, used + charged) -- writeFullAt
+              F[82](limit, state, state[1], state[2] % limit.rate, used + charged) -- writeFullAt
             end
           end
+        else
+          F[84] = function(limit, state, cost) -- TokenBucket.waitForSlot
+            local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
+            local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
+            return math.max(delayUs - leadUs, 0)
+          end
         end
-      elseif n <= 96 then
-        if n <= 90 then
-          if n <= 87 then
+      elseif n <= 95 then
+        if n <= 89 then
+          if n <= 86 then
             if n <= 85 then
-              F[85] = function(limit, state, cost) -- TokenBucket.waitForSlot
-                local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
-                local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
-                return math.max(delayUs - leadUs, 0)
-              end
-            elseif n <= 86 then
-              F[86] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+              F[85] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
                 local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
                 local before = F[19](limit, state) -- consumedOfBucket
                 local units = math.ceil(level)
-                F[84](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
+                F[83](limit, state, takesDebt and units or math.min(units, limit.capacity - before)) -- charge
                 local taken = F[19](limit, state) - before -- consumedOfBucket
                 state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
                 return taken
               end
             else
-              F[87] = function(limit, state) -- TokenBucket.levelOf
+              F[86] = function(limit, state) -- TokenBucket.levelOf
                 local level = ((state[1] - now) * limit.rate + state[2] % limit.rate) / limit.periodUs
-                return math.min(level, F[81](limit, state)) -- ceilingOf
+                return math.min(level, F[80](limit, state)) -- ceilingOf
               end
             end
-          elseif n <= 88 then
-            F[88] = function(limit, state, capacity) -- TokenBucket.excessOver
+          elseif n <= 87 then
+            F[87] = function(limit, state, capacity) -- TokenBucket.excessOver
               return math.max((state[2] - state[2] % limit.rate) / limit.rate - capacity, 0)
             end
-          elseif n <= 89 then
-            F[89] = function(limit, state, level) -- TokenBucket.setLevel
+          elseif n <= 88 then
+            F[88] = function(limit, state, level) -- TokenBucket.setLevel
               local units = math.min(math.ceil(level), limit.capacity)
               F[18](limit, state, units) -- takeFromBucket
               local refilled = math.max(units - level, 0)
               state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
             end
           else
-            F[90] = function(_limit, state) -- WindowCount.consumed
+            F[89] = function(_limit, state) -- WindowCount.consumed
               return state[2]
             end
           end
-        elseif n <= 93 then
-          if n <= 91 then
-            F[91] = function(_limit, state, units) -- WindowCount.take
+        elseif n <= 92 then
+          if n <= 90 then
+            F[90] = function(_limit, state, units) -- WindowCount.take
               state[2] = state[2] + units
             end
-          elseif n <= 92 then
-            F[92] = function(_limit, state, units) -- WindowCount.charge
+          elseif n <= 91 then
+            F[91] = function(_limit, state, units) -- WindowCount.charge
               local capped = math.min(state[2] + units, 4000000000000000)
               state[2] = math.max(state[2], capped)
             end
           else
-            F[93] = function(state, units) -- WindowCount.takeUpTo
+            F[92] = function(state, units) -- WindowCount.takeUpTo
               local added = math.max(math.min(units, 4000000000000000 - state[2]), 0)
               state[2] = state[2] + added
               return added
             end
           end
-        elseif n <= 94 then
-          F[94] = function(_limit, state, units, takenAt) -- WindowCount.give
+        elseif n <= 93 then
+          F[93] = function(_limit, state, units, takenAt) -- WindowCount.give
             if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
           end
-        elseif n <= 95 then
-          F[95] = function(limit) -- Algorithms.newState
+        elseif n <= 94 then
+          F[94] = function(limit) -- Algorithms.newState
             local count = limit.algorithm.width
             local numbers = { nil, nil, nil, nil }
             for index = 1, count do
@@ -2990,7 +3004,7 @@ if nextKey or list and list[commandAt] then
             return numbers
           end
         else
-          F[96] = function(state) -- Algorithms.copyState
+          F[95] = function(state) -- Algorithms.copyState
             local copy = {}
             for name, value in pairs(state) do
               copy[name] = value
@@ -2998,17 +3012,17 @@ if nextKey or list and list[commandAt] then
             return copy
           end
         end
-      elseif n <= 102 then
-        if n <= 99 then
-          if n <= 97 then
-            F[97] = function(name) -- Entries.delete
+      elseif n <= 101 then
+        if n <= 98 then
+          if n <= 96 then
+            F[96] = function(name) -- Entries.delete
               if call('EXISTS', name) == 1 then call('DEL', name) end
             end
-          elseif n <= 98 then
-            F[98] = function(parts, permitId, hasOnlyPermits) -- Extend.run
+          elseif n <= 97 then
+            F[97] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[115](part.position, permitId) -- Permits.extend
+                holdsPermit[part] = F[114](part.position, permitId) -- Permits.extend
               end
               local outcome = 0
               for _2, part in ipairs(parts) do
@@ -3064,7 +3078,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[121](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[120](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -3158,7 +3172,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[120](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[119](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -3179,7 +3193,7 @@ if nextKey or list and list[commandAt] then
               F[20](parts) -- Answers.pushStates
             end
           else
-            F[99] = function(key) -- Holds.list
+            F[98] = function(key) -- Holds.list
               local entries, holds = key.ledger and key.ledger.entries or '', {}
               for offset = 1, #entries, 40 do
                 local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
@@ -3188,17 +3202,17 @@ if nextKey or list and list[commandAt] then
               return holds
             end
           end
-        elseif n <= 100 then
-          F[100] = function(key, since) -- Holds.heldUnits
+        elseif n <= 99 then
+          F[99] = function(key, since) -- Holds.heldUnits
             if not key.ledger then return 0 end
             local total = 0
-            for _2, hold in ipairs(F[99](key)) do -- Holds.list
+            for _2, hold in ipairs(F[98](key)) do -- Holds.list
               if not since or hold.periodStart >= since then total = total + hold.units end
             end
             return total
           end
-        elseif n <= 101 then
-          F[101] = function(key, offset) -- readStates
+        elseif n <= 100 then
+          F[100] = function(key, offset) -- readStates
             local limits, value = key.policy.limits, key.value
             local states = { nil }
             for index = 1, #limits do
@@ -3211,17 +3225,17 @@ if nextKey or list and list[commandAt] then
               states[index] = state
               offset = offset + 8 * algorithm.width
             end
-            if states and key.policy.hasSpans then F[73](limits, states, key.trailer) end -- StoredSpans.readAll
+            if states and key.policy.hasSpans then F[72](limits, states, key.trailer) end -- StoredSpans.readAll
             return states, offset
           end
         else
-          F[102] = function(key) -- readUnusualValue
+          F[101] = function(key) -- readUnusualValue
             local policy, value = key.policy, key.value
             local rulesAt
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[163](key) -- readBlockAndInactive
+                offset = F[162](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -3232,7 +3246,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[162](key).choice = choice -- unshare
+              F[161](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -3240,9 +3254,9 @@ if nextKey or list and list[commandAt] then
             local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
             local states, ledgerAt
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-              states, ledgerAt = F[101](key, statesAt) -- readStates
+              states, ledgerAt = F[100](key, statesAt) -- readStates
             else
-              states, ledgerAt = F[142](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[141](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
@@ -3250,59 +3264,59 @@ if nextKey or list and list[commandAt] then
             return true
           end
         end
-      elseif n <= 105 then
-        if n <= 103 then
-          F[103] = function(limit, state, units) -- unitsToTake
+      elseif n <= 104 then
+        if n <= 102 then
+          F[102] = function(limit, state, units) -- unitsToTake
             if not (limit.isSoft and limit.isTokenBucket) then return units end
             local left = limit.capacity - limit.algorithm.consumed(limit, state)
             return math.min(units, math.max(left, 0))
           end
-        elseif n <= 104 then
-          F[104] = function(key, units) -- KeyState.chargeInactive
+        elseif n <= 103 then
+          F[103] = function(key, units) -- KeyState.chargeInactive
             if key.metadata.inactiveUntil > 0 then
               repeat
                 local metadata = key.metadata
                 if units == 0 or not (metadata.inactive or find(metadata.inactiveText, '[tl]b,')) then break end
-                F[188](key.policy) -- Rules.nameLimits
-                local counts, isAnyCharged = F[164](key), false -- Metadata.loadInactive
+                F[187](key.policy) -- Rules.nameLimits
+                local counts, isAnyCharged = F[163](key), false -- Metadata.loadInactive
                 for _2, count in ipairs(counts) do
-                  if F[143](count, key.limits) and F[134](count) then -- isLargerBucket, isInUse
+                  if F[142](count, key.limits) and F[133](count) then -- isLargerBucket, isInUse
                     do
                       local limit = count.limit
                       if units > 0 or limit.isTokenBucket then
-                        local level = F[87](limit, count.state) + units -- TokenBucket.levelOf
-                        count.state = F[95](limit) -- Algorithms.newState
-                        F[89](limit, count.state, math.max(level, 0)) -- TokenBucket.setLevel
+                        local level = F[86](limit, count.state) + units -- TokenBucket.levelOf
+                        count.state = F[94](limit) -- Algorithms.newState
+                        F[88](limit, count.state, math.max(level, 0)) -- TokenBucket.setLevel
                       end
                     end
                     isAnyCharged = true
                   end
                 end
-                if isAnyCharged then F[155](metadata, F[141](counts, {})) end -- Counts.setInactive, findInactive
+                if isAnyCharged then F[154](metadata, F[140](counts, {})) end -- Counts.setInactive, findInactive
               until true
             end
           end
         else
-          F[105] = function(key, units) -- KeyState.charge
+          F[104] = function(key, units) -- KeyState.charge
             for index, limit in ipairs(key.limits) do
               local state = key.states[index]
               limit.algorithm.advance(limit, state)
-              limit.algorithm.charge(limit, state, F[103](limit, state, units)) -- unitsToTake
+              limit.algorithm.charge(limit, state, F[102](limit, state, units)) -- unitsToTake
             end
-            F[104](key, units) -- KeyState.chargeInactive
+            F[103](key, units) -- KeyState.chargeInactive
           end
         end
-      elseif n <= 106 then
-        F[106] = function(key, index) -- KeyState.summarize
+      elseif n <= 105 then
+        F[105] = function(key, index) -- KeyState.summarize
           local limit, state = key.limits[index], key.states[index]
           return limit.hasSpans and { F[57](limit, state) } or state -- SlidingWindow.summarize
         end
-      elseif n <= 107 then
-        F[107] = function(count) -- Numbers.formatOf
+      elseif n <= 106 then
+        F[106] = function(count) -- Numbers.formatOf
           return '<' .. string.rep('d', count)
         end
       else
-        F[108] = function(key, action, id) -- advanceAndRun
+        F[107] = function(key, action, id) -- advanceAndRun
           local firstUnits, firstEnd = nil, 2 ^ 1024
           for index = 1, #key.limits do
             local limit, state = key.limits[index], key.states[index]
@@ -3315,15 +3329,15 @@ if nextKey or list and list[commandAt] then
           return firstUnits, firstEnd
         end
       end
-    elseif n <= 154 then
-      if n <= 131 then
-        if n <= 119 then
-          if n <= 113 then
-            if n <= 110 then
-              if n <= 109 then
-                F[109] = function(key, action, id) -- runOnInactive
+    elseif n <= 153 then
+      if n <= 130 then
+        if n <= 118 then
+          if n <= 112 then
+            if n <= 109 then
+              if n <= 108 then
+                F[108] = function(key, action, id) -- runOnInactive
                   local isHeld = false
-                  local inactive = F[164](key) -- Metadata.loadInactive
+                  local inactive = F[163](key) -- Metadata.loadInactive
                   for _2, count in ipairs(inactive) do
                     if count.limit.kind == 'concurrency' then
                       local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -3333,25 +3347,25 @@ if nextKey or list and list[commandAt] then
                   return isHeld
                 end
               else
-                F[110] = function(key, id) -- isHeldAnywhere
-                  local isHeld = key.policy.hasPermits and F[108](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
-                  if key.metadata.inactiveUntil > now and F[109](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+                F[109] = function(key, id) -- isHeldAnywhere
+                  local isHeld = key.policy.hasPermits and F[107](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+                  if key.metadata.inactiveUntil > now and F[108](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
                   return isHeld
                 end
               end
-            elseif n <= 111 then
-              F[111] = function(limit, state, id) -- releaseFromInactive
+            elseif n <= 110 then
+              F[110] = function(limit, state, id) -- releaseFromInactive
                 limit.algorithm.advance(limit, state)
                 return F[35](limit, state, id) -- Concurrency.release
               end
-            elseif n <= 112 then
-              F[112] = function(key, id) -- releaseEverywhere
-                local wasHeld = key.policy.hasPermits and F[108](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
-                if key.metadata.inactiveUntil > now and F[109](key, F[111], id) then return true end -- runOnInactive, releaseFromInactive
+            elseif n <= 111 then
+              F[111] = function(key, id) -- releaseEverywhere
+                local wasHeld = key.policy.hasPermits and F[107](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+                if key.metadata.inactiveUntil > now and F[108](key, F[110], id) then return true end -- runOnInactive, releaseFromInactive
                 return wasHeld
               end
             else
-              F[113] = function(key) -- advancesWithoutWrites
+              F[112] = function(key) -- advancesWithoutWrites
                 if not (key.metadata == key.policy.metadata) then return false end
                 local limits = key.policy.limits
                 for index = 1, #limits do
@@ -3361,25 +3375,25 @@ if nextKey or list and list[commandAt] then
                 return true
               end
             end
-          elseif n <= 116 then
-            if n <= 114 then
-              F[114] = function(key, id) -- Permits.find
-                local units, ends = F[108](key, F[34], id) -- advanceAndRun, Concurrency.find
+          elseif n <= 115 then
+            if n <= 113 then
+              F[113] = function(key, id) -- Permits.find
+                local units, ends = F[107](key, F[34], id) -- advanceAndRun, Concurrency.find
                 return units and { units = units, ends = ends }
               end
-            elseif n <= 115 then
-              F[115] = function(position, id) -- Permits.extend
-                if not F[110](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-                return F[108](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+            elseif n <= 114 then
+              F[114] = function(position, id) -- Permits.extend
+                if not F[109](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+                return F[107](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
               end
             else
-              F[116] = function(position, ttlUs, request, hash) -- Records.fromArguments
+              F[115] = function(position, ttlUs, request, hash) -- Records.fromArguments
                 if not position then return nil end
                 return { position = position, ttlUs = ttlUs, request = request, hash = hash }
               end
             end
-          elseif n <= 117 then
-            F[117] = function(position) -- Records.read
+          elseif n <= 116 then
+            F[116] = function(position) -- Records.read
               local value = values[position]
               if not value then return nil end
               local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
@@ -3390,25 +3404,25 @@ if nextKey or list and list[commandAt] then
               if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
               return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
             end
-          elseif n <= 118 then
-            F[118] = function(record) -- Records.isRefund
+          elseif n <= 117 then
+            F[117] = function(record) -- Records.isRefund
               return string.sub(record.request, 1, 1) == '-'
             end
           else
-            F[119] = function(position, value, ttlUs) -- Records.store
+            F[118] = function(position, value, ttlUs) -- Records.store
               values[position] = value
               call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
             end
           end
-        elseif n <= 125 then
-          if n <= 122 then
-            if n <= 120 then
-              F[120] = function(position, status, ends) -- Records.setStatusAndEnd
+        elseif n <= 124 then
+          if n <= 121 then
+            if n <= 119 then
+              F[119] = function(position, status, ends) -- Records.setStatusAndEnd
                 local rest = string.sub(values[position], 10)
-                F[119](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+                F[118](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
               end
-            elseif n <= 121 then
-              F[121] = function(parts) -- indexByKeyName
+            elseif n <= 120 then
+              F[120] = function(parts) -- indexByKeyName
                 local byName = {}
                 for _2, part in ipairs(parts) do
                   byName[KEYS[part.position]] = part
@@ -3416,7 +3430,7 @@ if nextKey or list and list[commandAt] then
                 return byName
               end
             else
-              F[122] = function(parts, permitId, tombstone) -- Settle.run
+              F[121] = function(parts, permitId, tombstone) -- Settle.run
                 local isDone = false
                 for index = 1, #parts do
                   local position = parts[index].recordPosition
@@ -3466,7 +3480,7 @@ if nextKey or list and list[commandAt] then
                               part = likely
                               break
                             end
-                            parts.byKeyName = parts.byKeyName or F[121](parts) -- indexByKeyName
+                            parts.byKeyName = parts.byKeyName or F[120](parts) -- indexByKeyName
                             part = parts.byKeyName[keyName]
                           until true
                           if part and isOpen then
@@ -3512,7 +3526,7 @@ if nextKey or list and list[commandAt] then
                               local key = changed[position2] or F[3](position2, false) -- KeyReader.read
                               changed[position2] = key
                               if trueCost > cost then
-                                F[105](key, trueCost - cost) -- KeyState.charge
+                                F[104](key, trueCost - cost) -- KeyState.charge
                                 break
                               end
                               local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -3524,7 +3538,7 @@ if nextKey or list and list[commandAt] then
                                     local marks2, lacking2
                                     repeat
                                       local zeros = string.rep('\000', 512)
-                                      local oldCounts = F[148](rules .. '|' .. zeros, 1, '', '') -- Counts.decode
+                                      local oldCounts = F[147](rules .. '|' .. zeros, 1, '', '') -- Counts.decode
                                       if not oldCounts then
                                         marks2, lacking2 = nil
                                         break
@@ -3553,13 +3567,13 @@ if nextKey or list and list[commandAt] then
                                         end
                                         oldMarks, oldLacking = marks3, nil
                                       until true
-                                      F[188](policy) -- Rules.nameLimits
-                                      local kept = F[197](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                      F[187](policy) -- Rules.nameLimits
+                                      local kept = F[196](oldCounts, policy.limits) -- SameLimit.keptCounts
                                       local marks3, lacking3 = {}, {}
                                       for index3, limit in ipairs(policy.limits) do
                                         local count2 = kept[index3]
                                         if count2 then
-                                          marks3[index3] = F[171](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                          marks3[index3] = F[170](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                           lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                         else
                                           marks3[index3], lacking3[index3] = 0, cost
@@ -3615,7 +3629,7 @@ if nextKey or list and list[commandAt] then
                                         local limit2, state2 = key.limits[index3], key.states[index3]
                                         local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                         local fullAt = state2[1] > now and state2[1] or now
-                                        local newestMark = refunds and F[174](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                        local newestMark = refunds and F[173](refunds, fullAt) or fullAt -- Refunds.positionOf
                                         local returnsAt
                                         repeat
                                           if mark and refunds then
@@ -3632,7 +3646,7 @@ if nextKey or list and list[commandAt] then
                                         local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                         if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                                           local hasMark = mark and mark ~= 2 ^ 1024
-                                          key.ledger.refunds = key.ledger.refunds or F[178](key, '') -- Refunds.decode
+                                          key.ledger.refunds = key.ledger.refunds or F[177](key, '') -- Refunds.decode
                                           do
                                             local refunds2 = key.ledger.refunds[index3]
                                             local position3 = hasMark and mark or newestMark - givenUs
@@ -3664,7 +3678,7 @@ if nextKey or list and list[commandAt] then
                                       end
                                     elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
                                   end
-                                  F[104](key, -units) -- KeyState.chargeInactive
+                                  F[103](key, -units) -- KeyState.chargeInactive
                                 until true
                               end
                             until true
@@ -3691,8 +3705,8 @@ if nextKey or list and list[commandAt] then
                       isReleased = false
                       break
                     end
-                    if key.policy.hasPermits and F[113](key) then -- advancesWithoutWrites
-                      local isReleased2 = F[108](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+                    if key.policy.hasPermits and F[112](key) then -- advancesWithoutWrites
+                      local isReleased2 = F[107](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
                       if isReleased2 then
                         do
                           local limits = key.limits
@@ -3705,18 +3719,18 @@ if nextKey or list and list[commandAt] then
                       isReleased = isReleased2
                       break
                     end
-                    if not F[110](key, permitId) then -- isHeldAnywhere
+                    if not F[109](key, permitId) then -- isHeldAnywhere
                       isReleased = false
                       break
                     end
-                    isReleased = F[112](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+                    isReleased = F[111](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
                   until true
                   isDone = isDone or isReleased
                 end
                 if tombstone and not isDone then
                   for _2, part in ipairs(parts) do
                     local position = part.recordPosition
-                    if position and not F[117](position) and not F[124](position) then F[119](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+                    if position and not F[116](position) and not F[123](position) then F[118](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
                   end
                 end
                 do
@@ -3727,10 +3741,10 @@ if nextKey or list and list[commandAt] then
                 F[20](parts) -- Answers.pushStates
               end
             end
-          elseif n <= 123 then
-            F[123] = function(limit, state, span, takesDebt) -- chargeSpan
+          elseif n <= 122 then
+            F[122] = function(limit, state, span, takesDebt) -- chargeSpan
               if limit.kind == 'bucket' then
-                return F[86](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+                return F[85](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
               elseif limit.kind == 'fixed-window' then
                 return F[38](limit, state, span) -- FixedWindow.chargeSpan
               elseif limit.kind == 'sliding-window' then
@@ -3740,8 +3754,8 @@ if nextKey or list and list[commandAt] then
               elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
               return 0
             end
-          elseif n <= 124 then
-            F[124] = function(position) -- Tombstones.read
+          elseif n <= 123 then
+            F[123] = function(position) -- Tombstones.read
               local value = values[position]
               local tombstone = value and string.sub(value, 9)
               if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
@@ -3749,10 +3763,10 @@ if nextKey or list and list[commandAt] then
               return ends > now and tombstone or nil
             end
           else
-            F[125] = function(waiter, index, delay) -- yieldToOlder
+            F[124] = function(waiter, index, delay) -- yieldToOlder
               local yieldUs
               repeat
-                local oldest = F[169](waiter.queues[index]) -- readOldest
+                local oldest = F[168](waiter.queues[index]) -- readOldest
                 if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                   yieldUs = 0
                   break
@@ -3764,17 +3778,17 @@ if nextKey or list and list[commandAt] then
               return { waitUs = yieldUs, waits = delay and delay.waits }
             end
           end
-        elseif n <= 128 then
-          if n <= 126 then
-            F[126] = function(parts, delays) -- longestWait
+        elseif n <= 127 then
+          if n <= 125 then
+            F[125] = function(parts, delays) -- longestWait
               local longestUs = 0
               for index, part in ipairs(parts) do
                 if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
               end
               return longestUs
             end
-          elseif n <= 127 then
-            F[127] = function(parts, waiter) -- Waits.decide
+          elseif n <= 126 then
+            F[126] = function(parts, waiter) -- Waits.decide
               local delays, hasSharedDenial = nil, false
               for index = 1, #parts do
                 local part = parts[index]
@@ -3782,7 +3796,7 @@ if nextKey or list and list[commandAt] then
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-                if waiter and not (delay and delay.waitUs > 0) then delay = F[125](waiter, index, delay) end -- yieldToOlder
+                if waiter and not (delay and delay.waitUs > 0) then delay = F[124](waiter, index, delay) end -- yieldToOlder
                 if delay then
                   delays = delays or {}
                   delays[index] = delay
@@ -3817,7 +3831,7 @@ if nextKey or list and list[commandAt] then
                             addition = nil
                             break
                           end
-                          local held = F[100](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                          local held = F[99](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
                           if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
                             addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
                             break
@@ -3835,7 +3849,7 @@ if nextKey or list and list[commandAt] then
                           local spent = math.max(F[58](state, windowStart - 1) - held, 0) -- SlidingWindow.unitsAfter
                           addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                         until true
-                        local total = addition and F[200](key, addition) -- Tallies.add
+                        local total = addition and F[199](key, addition) -- Tallies.add
                         if addition == nil or total > limit.capacity then isCertain = true end
                       end
                     end
@@ -3849,7 +3863,7 @@ if nextKey or list and list[commandAt] then
                     local delay = delays[index] or { waitUs = 0 }
                     delay.blockedUs = caller.blockedUs
                     if blockUs > 0 and caller.hasCertainExcess then
-                      F[166](key, blockUs) -- Metadata.block
+                      F[165](key, blockUs) -- Metadata.block
                       delay.blockedUs = blockUs
                     end
                     delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -3857,18 +3871,18 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              return F[126](parts, delays), delays -- longestWait
+              return F[125](parts, delays), delays -- longestWait
             end
           else
-            F[128] = function(parts) -- Answers.pushPeeks
+            F[127] = function(parts) -- Answers.pushPeeks
               for index = 1, #parts do
                 local key = F[21](parts[index].position) -- Keys.forPeek
                 F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
               end
             end
           end
-        elseif n <= 129 then
-          F[129] = function(key, heldUnits, choice) -- Answers.pushPrefix
+        elseif n <= 128 then
+          F[128] = function(key, heldUnits, choice) -- Answers.pushPrefix
             local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
             if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
               do
@@ -3878,8 +3892,8 @@ if nextKey or list and list[commandAt] then
               end
             end
           end
-        elseif n <= 130 then
-          F[130] = function(status, instant, permit) -- pushRetryStatus
+        elseif n <= 129 then
+          F[129] = function(status, instant, permit) -- pushRetryStatus
             length = length + 1
             items[length] = status
             length = length + 1
@@ -3896,13 +3910,13 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[131] = function(parts, recordedParts, permitId) -- findRecordedPermit
+          F[130] = function(parts, recordedParts, permitId) -- findRecordedPermit
             local first, isLost = nil, false
             for index = 1, math.min(#parts, #recordedParts) do
               local position = parts[index].position
               local hadPermit = recordedParts[index].flags % 8 >= 4
               if hadPermit and byKey[position].hasPermits then
-                local permit = F[114](F[2](position), permitId) -- Permits.find, Keys.forChange
+                local permit = F[113](F[2](position), permitId) -- Permits.find, Keys.forChange
                 first = permit and (not first or permit.ends < first.ends) and permit or first
                 isLost = isLost or not permit
               end
@@ -3910,11 +3924,11 @@ if nextKey or list and list[commandAt] then
             return first, isLost
           end
         end
-      elseif n <= 142 then
-        if n <= 136 then
-          if n <= 133 then
-            if n <= 132 then
-              F[132] = function(parts, reference, permitId) -- Answers.repeatRecorded
+      elseif n <= 141 then
+        if n <= 135 then
+          if n <= 132 then
+            if n <= 131 then
+              F[131] = function(parts, reference, permitId) -- Answers.repeatRecorded
                 local record
                 repeat
                   local position = reference.position
@@ -3956,12 +3970,12 @@ if nextKey or list and list[commandAt] then
                   parts2[#parts2 + 1], offset = part, part.nextAt
                 end
                 local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[131](parts, parts2, permitId) end -- findRecordedPermit
+                if permitId then permit, isPermitLost = F[130](parts, parts2, permitId) end -- findRecordedPermit
                 local isRevoked = record.status == 'U' or isPermitLost
                 local isAllowed = not isRevoked and record.status ~= 'D'
                 local hasSameLimits = record.hash == reference.hash
                 if hasSameLimits and not isRevoked then
-                  F[130](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  F[129](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
                     for offset2 = part.answerAt, part.nextAt - 1, 8 do
                       local number = unpackNumbers('<d', part.value, offset2)
@@ -3971,69 +3985,69 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   if isAllowed then
-                    F[130](4, record.answeredAt, permit) -- pushRetryStatus
+                    F[129](4, record.answeredAt, permit) -- pushRetryStatus
                   else
-                    F[130](3, record.ends) -- pushRetryStatus
+                    F[129](3, record.ends) -- pushRetryStatus
                   end
-                  if F[118](record) then -- Records.isRefund
+                  if F[117](record) then -- Records.isRefund
                     F[20](parts) -- Answers.pushStates
                   else
-                    F[128](parts) -- Answers.pushPeeks
+                    F[127](parts) -- Answers.pushPeeks
                   end
                 end
                 return true
               end
             else
-              F[133] = function(parts, permitId) -- Answers.repeatHeld
+              F[132] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[114](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[113](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[130](5, now, first) -- pushRetryStatus
+                F[129](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
             end
-          elseif n <= 134 then
-            F[134] = function(count) -- isInUse
-              return F[150](count) > now -- Counts.endOf
+          elseif n <= 133 then
+            F[133] = function(count) -- isInUse
+              return F[149](count) > now -- Counts.endOf
             end
-          elseif n <= 135 then
-            F[135] = function(count, limit) -- overflows
-              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[88](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
+          elseif n <= 134 then
+            F[134] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[87](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
             end
           else
-            F[136] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[190](count.limit, limit) -- SameLimit.hasSameFamily
+            F[135] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[189](count.limit, limit) -- SameLimit.hasSameFamily
             end
           end
-        elseif n <= 139 then
-          if n <= 137 then
-            F[137] = function(count) -- fullnessOf
-              return count.limit.kind == 'bucket' and F[87](count.limit, count.state) or F[151](count) -- TokenBucket.levelOf, Counts.usedOf
+        elseif n <= 138 then
+          if n <= 136 then
+            F[136] = function(count) -- fullnessOf
+              return count.limit.kind == 'bucket' and F[86](count.limit, count.state) or F[150](count) -- TokenBucket.levelOf, Counts.usedOf
             end
-          elseif n <= 138 then
-            F[138] = function(counts) -- fullestOf
+          elseif n <= 137 then
+            F[137] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[137](counts[index]) > F[137](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
+                if F[136](counts[index]) > F[136](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
               end
               return fullest
             end
           else
-            F[139] = function(count, limit) -- continueCount
+            F[138] = function(count, limit) -- continueCount
               local oldLimit, oldState = count.limit, count.state
               if oldLimit.rule == limit.rule then
-                return F[96](oldState) -- Algorithms.copyState
+                return F[95](oldState) -- Algorithms.copyState
               elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
-              local state = F[95](limit) -- Algorithms.newState
+              local state = F[94](limit) -- Algorithms.newState
               if limit.kind == 'bucket' then
-                local level = F[87](oldLimit, oldState) - F[88](oldLimit, oldState, limit.capacity) -- TokenBucket.levelOf, TokenBucket.excessOver
-                F[89](limit, state, math.max(level, 0)) -- TokenBucket.setLevel
+                local level = F[86](oldLimit, oldState) - F[87](oldLimit, oldState, limit.capacity) -- TokenBucket.levelOf, TokenBucket.excessOver
+                F[88](limit, state, math.max(level, 0)) -- TokenBucket.setLevel
               elseif limit.kind == 'sliding-window' then
                 limit.algorithm.advance(limit, state)
                 for _2, span in ipairs(F[48](oldLimit, oldState)) do -- SlidingLog.listEnds
@@ -4047,32 +4061,32 @@ if nextKey or list and list[commandAt] then
               return state
             end
           end
-        elseif n <= 140 then
-          F[140] = function(limit, merged) -- startCount
-            local state, units = F[95](limit), F[152](merged) -- Algorithms.newState, Counts.mergedUnits
+        elseif n <= 139 then
+          F[139] = function(limit, merged) -- startCount
+            local state, units = F[94](limit), F[151](merged) -- Algorithms.newState, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
             end
             return state
           end
-        elseif n <= 141 then
-          F[141] = function(counts, isObsolete) -- findInactive
+        elseif n <= 140 then
+          F[140] = function(counts, isObsolete) -- findInactive
             local inactive = {}
             for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[134](count) then inactive[#inactive + 1] = count end -- isInUse
+              if not isObsolete[count] and F[133](count) then inactive[#inactive + 1] = count end -- isInUse
             end
             return inactive
           end
         else
-          F[142] = function(key, rulesAt) -- ChangedLimits.carryOver
-            local counts, ledgerAt = F[148](key.value, rulesAt, key.name, key.trailer) -- Counts.decode
+          F[141] = function(key, rulesAt) -- ChangedLimits.carryOver
+            local counts, ledgerAt = F[147](key.value, rulesAt, key.name, key.trailer) -- Counts.decode
             if not counts or #counts == 0 then return nil end
-            F[188](key.policy) -- Rules.nameLimits
-            local predecessors = F[197](counts, key.limits) -- SameLimit.keptCounts
-            local oldInactive, merged = F[164](key) -- Metadata.loadInactive
+            F[187](key.policy) -- Rules.nameLimits
+            local predecessors = F[196](counts, key.limits) -- SameLimit.keptCounts
+            local oldInactive, merged = F[163](key) -- Metadata.loadInactive
             for _2, count in ipairs(oldInactive) do
-              count.presentBucket = F[198](count, key.limits) -- SameLimit.findBucketVersion
+              count.presentBucket = F[197](count, key.limits) -- SameLimit.findBucketVersion
               counts[#counts + 1] = count
             end
             local states, isObsolete = {}, {}
@@ -4087,8 +4101,8 @@ if nextKey or list and list[commandAt] then
                 end
                 local candidates = {}
                 for _2, count2 in ipairs(counts) do
-                  local belongsToLimit = count2 == predecessor or F[136](count2, limit) or count2.presentBucket == limit -- wasLeftBy
-                  if belongsToLimit and F[134](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                  local belongsToLimit = count2 == predecessor or F[135](count2, limit) or count2.presentBucket == limit -- wasLeftBy
+                  if belongsToLimit and F[133](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                 end
                 local ownCounts, obsoleteByCandidate2 = {}, {}
                 for _2, count2 in ipairs(candidates) do
@@ -4096,9 +4110,9 @@ if nextKey or list and list[commandAt] then
                   obsoleteByCandidate2[count2] = hasSameId
                   if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                 end
-                local fullestOwn = F[138](ownCounts) -- fullestOf
-                if fullestOwn and F[135](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                count, obsoleteByCandidate = F[138](candidates), obsoleteByCandidate2 -- fullestOf
+                local fullestOwn = F[137](ownCounts) -- fullestOf
+                if fullestOwn and F[134](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                count, obsoleteByCandidate = F[137](candidates), obsoleteByCandidate2 -- fullestOf
               until true
               for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                 isObsolete[candidate] = isCandidateObsolete
@@ -4113,12 +4127,12 @@ if nextKey or list and list[commandAt] then
                     break
                   end
                   if not source then
-                    F[97](limit.entries) -- Entries.delete
+                    F[96](limit.entries) -- Entries.delete
                   elseif limit.kind == 'sliding-log' then
                     do
                       local name = limit.entries
                       local log = call('LRANGE', source, 0, -1)
-                      F[97](name) -- Entries.delete
+                      F[96](name) -- Entries.delete
                       for first = 1, #log, 1000 do
                         call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
                       end
@@ -4127,7 +4141,7 @@ if nextKey or list and list[commandAt] then
                     do
                       local name = limit.entries
                       local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                      F[97](name) -- Entries.delete
+                      F[96](name) -- Entries.delete
                       for index2 = 1, #membersAndScores, 2 do
                         local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
                         call('ZADD', name, score, member)
@@ -4137,34 +4151,34 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 until true
               end
-              states[index] = count and F[139](count, limit) or F[140](limit, merged) -- continueCount, startCount
+              states[index] = count and F[138](count, limit) or F[139](limit, merged) -- continueCount, startCount
             end
-            local inactive = F[141](counts, isObsolete) -- findInactive
-            F[155](key.metadata, inactive) -- Counts.setInactive
+            local inactive = F[140](counts, isObsolete) -- findInactive
+            F[154](key.metadata, inactive) -- Counts.setInactive
             return states, ledgerAt
           end
         end
-      elseif n <= 148 then
-        if n <= 145 then
-          if n <= 143 then
-            F[143] = function(count, limits) -- isLargerBucket
-              local present = F[198](count, limits) -- SameLimit.findBucketVersion
+      elseif n <= 147 then
+        if n <= 144 then
+          if n <= 142 then
+            F[142] = function(count, limits) -- isLargerBucket
+              local present = F[197](count, limits) -- SameLimit.findBucketVersion
               return present and count.limit.capacity > present.capacity
             end
-          elseif n <= 144 then
-            F[144] = function(position, cost) -- checkOnce
+          elseif n <= 143 then
+            F[143] = function(position, cost) -- checkOnce
               local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
               local watchedParts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = watchedParts and F[159](watchedParts) -- Levels.ofParts
+              local levelsBefore = watchedParts and F[158](watchedParts) -- Levels.ofParts
               local delay = F[5](key, cost < 0 and -1 - cost or cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-              local heldUnits = not isTaken and key.ledger and F[100](key) or 0 -- Holds.heldUnits
-              F[129](key, heldUnits, '') -- Answers.pushPrefix
+              local heldUnits = not isTaken and key.ledger and F[99](key) or 0 -- Holds.heldUnits
+              F[128](key, heldUnits, '') -- Answers.pushPrefix
               if isTaken then F[10](key, cost) end -- KeyState.take
               do
                 local waits = delay and delay.waits
                 for index, limit in ipairs(key.limits) do
-                  local state = F[106](key, index) -- KeyState.summarize
+                  local state = F[105](key, index) -- KeyState.summarize
                   local takenBit = isTaken and index == 1 and 1 or 0
                   do
                     local item = 2 * (state[1] - now) + takenBit
@@ -4192,18 +4206,18 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              if levelsBefore then F[160](levelsBefore, F[159](watchedParts)) end -- Levels.push, Levels.ofParts
+              if levelsBefore then F[159](levelsBefore, F[158](watchedParts)) end -- Levels.push, Levels.ofParts
             end
           else
-            F[145] = function(parts, blockUs) -- blockKey
+            F[144] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
-                F[166](key, blockUs) -- Metadata.block
+                F[165](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[162](key) -- unshare
+                  local metadata = F[161](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -4212,14 +4226,14 @@ if nextKey or list and list[commandAt] then
               F[20](parts) -- Answers.pushStates
             end
           end
-        elseif n <= 146 then
-          F[146] = function(parts) -- peekKeys
+        elseif n <= 145 then
+          F[145] = function(parts) -- peekKeys
             length = length + 1
             items[length] = 0
-            F[128](parts) -- Answers.pushPeeks
+            F[127](parts) -- Answers.pushPeeks
           end
-        elseif n <= 147 then
-          F[147] = function(counts) -- listLimitsAndStates
+        elseif n <= 146 then
+          F[146] = function(counts) -- listLimitsAndStates
             local limits, states = {}, {}
             for index, count in ipairs(counts) do
               limits[index], states[index] = count.limit, count.state
@@ -4227,14 +4241,14 @@ if nextKey or list and list[commandAt] then
             return limits, states
           end
         else
-          F[148] = function(text, offset, keyName, trailer) -- Counts.decode
+          F[147] = function(text, offset, keyName, trailer) -- Counts.decode
             local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
             if not rules then return nil end
             local counts = {}
             for limitText in string.gmatch(rules, '[^;]+') do
               local rule = string.match(limitText, '[^=~]*$')
-              local limit = F[186](rule) or F[187](rule) -- createKnownLimit, createUnknownLimit
-              if limit then F[184](limit, limitText) end -- setIdentity
+              local limit = F[185](rule) or F[186](rule) -- createKnownLimit, createUnknownLimit
+              if limit then F[183](limit, limitText) end -- setIdentity
               if not limit or #counts == 64 then return nil end
               local width = limit.algorithm.width
               local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -4243,83 +4257,83 @@ if nextKey or list and list[commandAt] then
               if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
               counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
             end
-            local limits, states = F[147](counts) -- listLimitsAndStates
-            F[73](limits, states, trailer) -- StoredSpans.readAll
+            local limits, states = F[146](counts) -- listLimitsAndStates
+            F[72](limits, states, trailer) -- StoredSpans.readAll
             return counts, stateAt
           end
         end
-      elseif n <= 151 then
-        if n <= 149 then
-          F[149] = function(counts) -- Counts.encode
+      elseif n <= 150 then
+        if n <= 148 then
+          F[148] = function(counts) -- Counts.encode
             local texts, numbers = {}, ''
             for index, count in ipairs(counts) do
               texts[index] = count.limit.text
-              numbers = numbers .. pack(F[107](#count.state), unpack(count.state)) -- Numbers.formatOf
+              numbers = numbers .. pack(F[106](#count.state), unpack(count.state)) -- Numbers.formatOf
             end
-            local limits, states = F[147](counts) -- listLimitsAndStates
-            return F[74](table.concat(texts, ';') .. '|' .. numbers, limits, states, false) -- StoredSpans.appendAll
+            local limits, states = F[146](counts) -- listLimitsAndStates
+            return F[73](table.concat(texts, ';') .. '|' .. numbers, limits, states) -- StoredSpans.appendAll
           end
-        elseif n <= 150 then
-          F[150] = function(count) -- Counts.endOf
+        elseif n <= 149 then
+          F[149] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             local endOf = limit.hasSpans and F[55] or limit.algorithm.unusedFrom -- SlidingWindow.endOf
             return math.max(endOf(limit, count.state), now)
           end
         else
-          F[151] = function(count) -- Counts.usedOf
+          F[150] = function(count) -- Counts.usedOf
             local limit = count.limit
             if not limit.kind or limit.kind == 'concurrency' then
               return 0
             elseif limit.kind == 'sliding-log' then
               return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
             elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-            local copy = F[96](count.state) -- Algorithms.copyState
+            local copy = F[95](count.state) -- Algorithms.copyState
             limit.algorithm.advance(limit, copy)
             return limit.algorithm.consumed(limit, copy)
           end
         end
-      elseif n <= 152 then
-        F[152] = function(merged) -- Counts.mergedUnits
+      elseif n <= 151 then
+        F[151] = function(merged) -- Counts.mergedUnits
           if now >= merged.ends then
             return 0
           elseif now <= merged.from then return merged.units end
           return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
         end
-      elseif n <= 153 then
-        F[153] = function(merged, count) -- mergeCount
-          local ends = F[150](count) -- Counts.endOf
+      elseif n <= 152 then
+        F[152] = function(merged, count) -- mergeCount
+          local ends = F[149](count) -- Counts.endOf
           local from = count.limit.kind == 'bucket' and now or ends
-          return { units = math.max(F[152](merged), F[151](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+          return { units = math.max(F[151](merged), F[150](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
         end
       else
-        F[154] = function(count) -- mergeRankOf
-          return count.limit.kind == 'concurrency' and 2 ^ 53 or F[150](count) -- Counts.endOf
+        F[153] = function(count) -- mergeRankOf
+          return count.limit.kind == 'concurrency' and 2 ^ 53 or F[149](count) -- Counts.endOf
         end
       end
-    elseif n <= 177 then
-      if n <= 165 then
-        if n <= 159 then
-          if n <= 156 then
-            if n <= 155 then
-              F[155] = function(metadata, inactive) -- Counts.setInactive
+    elseif n <= 176 then
+      if n <= 164 then
+        if n <= 158 then
+          if n <= 155 then
+            if n <= 154 then
+              F[154] = function(metadata, inactive) -- Counts.setInactive
                 while #inactive > 16 do
                   local nextToMerge = 1
                   for index = 2, #inactive do
-                    if F[154](inactive[index]) < F[154](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                    if F[153](inactive[index]) < F[153](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                   end
                   local count = table.remove(inactive, nextToMerge)
-                  metadata.merged = F[153](metadata.merged, count) -- mergeCount
+                  metadata.merged = F[152](metadata.merged, count) -- mergeCount
                 end
                 metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
                 for _2, count in ipairs(inactive) do
-                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[150](count)) -- Counts.endOf
+                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[149](count)) -- Counts.endOf
                 end
               end
             else
-              F[156] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+              F[155] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
                 local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-                local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[116](...) } -- Records.fromArguments
+                local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[115](...) } -- Records.fromArguments
                 if hold then
                   local periodStart, ttlUs = unpack(hold)
                   options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
@@ -4327,9 +4341,9 @@ if nextKey or list and list[commandAt] then
                 return options
               end
             end
-          elseif n <= 157 then
-            F[157] = function(parts, ...) -- Give.run
-              local options = F[156](...) -- readOptions
+          elseif n <= 156 then
+            F[156] = function(parts, ...) -- Give.run
+              local options = F[155](...) -- readOptions
               local record, units = options.record, parts[1].cost
               local isRollback = options.takeRecordPosition ~= false
               if isRollback then
@@ -4360,10 +4374,10 @@ if nextKey or list and list[commandAt] then
                     if missingBytes ~= 0 then partsAt = #value + 1 end
                     record2, record_ends = true, ends
                   until true
-                  if record2 then F[120](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                  if record2 then F[119](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
                 end
               end
-              if record and F[132](parts, record) then return end -- Answers.repeatRecorded
+              if record and F[131](parts, record) then return end -- Answers.repeatRecorded
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
@@ -4386,7 +4400,7 @@ if nextKey or list and list[commandAt] then
                       local limit2, state2 = key.limits[index], key.states[index]
                       local refunds = key.ledger.refunds and key.ledger.refunds[index]
                       local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[174](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local newestMark = refunds and F[173](refunds, fullAt) or fullAt -- Refunds.positionOf
                       local returnsAt
                       repeat
                         if mark and refunds then
@@ -4403,7 +4417,7 @@ if nextKey or list and list[commandAt] then
                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                       if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                         local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[178](key, '') -- Refunds.decode
+                        key.ledger.refunds = key.ledger.refunds or F[177](key, '') -- Refunds.decode
                         do
                           local refunds2 = key.ledger.refunds[index]
                           local position2 = hasMark and mark or newestMark - givenUs
@@ -4435,7 +4449,7 @@ if nextKey or list and list[commandAt] then
                     end
                   elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
                 end
-                F[104](key, -units) -- KeyState.chargeInactive
+                F[103](key, -units) -- KeyState.chargeInactive
                 isGiven = true
               until true
               if isGiven and options.hold then
@@ -4480,13 +4494,13 @@ if nextKey or list and list[commandAt] then
                 F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
               end
             end
-          elseif n <= 158 then
-            F[158] = function(key, limit, state) -- levelOf
+          elseif n <= 157 then
+            F[157] = function(key, limit, state) -- levelOf
               local since = limit.algorithm.hasPeriods and state[1] or 0
-              return math.max(limit.algorithm.consumed(limit, state) - F[100](key, since), 0) -- Holds.heldUnits
+              return math.max(limit.algorithm.consumed(limit, state) - F[99](key, since), 0) -- Holds.heldUnits
             end
           else
-            F[159] = function(parts) -- Levels.ofParts
+            F[158] = function(parts) -- Levels.ofParts
               local levels = nil
               for _2, part in ipairs(parts) do
                 if byKey[part.position].hasThresholds then
@@ -4494,16 +4508,16 @@ if nextKey or list and list[commandAt] then
                   F[5](key, 0) -- KeyState.peek
                   levels = levels or {}
                   for index, limit in ipairs(key.limits) do
-                    levels[#levels + 1] = F[158](key, limit, key.states[index]) -- levelOf
+                    levels[#levels + 1] = F[157](key, limit, key.states[index]) -- levelOf
                   end
                 end
               end
               return levels
             end
           end
-        elseif n <= 162 then
-          if n <= 160 then
-            F[160] = function(before, after) -- Levels.push
+        elseif n <= 161 then
+          if n <= 159 then
+            F[159] = function(before, after) -- Levels.push
               length = length + 1
               items[length] = '!'
               for _2, level in ipairs(before) do
@@ -4515,24 +4529,24 @@ if nextKey or list and list[commandAt] then
                 items[length] = level
               end
             end
-          elseif n <= 161 then
-            F[161] = function(choice) -- Metadata.forChoice
+          elseif n <= 160 then
+            F[160] = function(choice) -- Metadata.forChoice
               return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
             end
           else
-            F[162] = function(key) -- unshare
+            F[161] = function(key) -- unshare
               if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
               return key.metadata
             end
           end
-        elseif n <= 163 then
-          F[163] = function(key) -- readBlockAndInactive
+        elseif n <= 162 then
+          F[162] = function(key) -- readBlockAndInactive
             local value = key.value
             local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
             if not head then return nil end
             local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
             if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[162](key) -- unshare
+            local metadata = F[161](key) -- unshare
             if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
             if inactiveUntil > now then
               metadata.inactiveUntil = inactiveUntil
@@ -4540,20 +4554,20 @@ if nextKey or list and list[commandAt] then
             end
             return 33 + textBytes + 1
           end
-        elseif n <= 164 then
-          F[164] = function(key) -- Metadata.loadInactive
-            local metadata = F[162](key) -- unshare
+        elseif n <= 163 then
+          F[163] = function(key) -- Metadata.loadInactive
+            local metadata = F[161](key) -- unshare
             if not metadata.inactive then
-              local text, trailer = F[72](metadata.inactiveText) -- StoredSpans.split
+              local text, trailer = F[71](metadata.inactiveText) -- StoredSpans.split
               local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
               local units, from, ends = unpack(merged)
               metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[148](text, 25, key.name, trailer) or {} -- Counts.decode
+              metadata.inactive = F[147](text, 25, key.name, trailer) or {} -- Counts.decode
             end
             return metadata.inactive, metadata.merged
           end
         else
-          F[165] = function(key) -- Metadata.encodeHeader
+          F[164] = function(key) -- Metadata.encodeHeader
             local metadata, policy = key.metadata, key.policy
             local header = policy.header
             if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -4566,21 +4580,21 @@ if nextKey or list and list[commandAt] then
                 break
               end
               local merged = metadata.merged
-              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[149](metadata.inactive) -- Counts.encode
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[148](metadata.inactive) -- Counts.encode
             until true
             local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
             return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
           end
         end
-      elseif n <= 171 then
-        if n <= 168 then
-          if n <= 166 then
-            F[166] = function(key, blockUs) -- Metadata.block
-              local metadata = F[162](key) -- unshare
+      elseif n <= 170 then
+        if n <= 167 then
+          if n <= 165 then
+            F[165] = function(key, blockUs) -- Metadata.block
+              local metadata = F[161](key) -- unshare
               if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
             end
-          elseif n <= 167 then
-            F[167] = function(key) -- Metadata.storeChoice
+          elseif n <= 166 then
+            F[166] = function(key) -- Metadata.storeChoice
               if key.metadata.isShared then
                 key.metadata = key.policy.metadata
               else
@@ -4588,7 +4602,7 @@ if nextKey or list and list[commandAt] then
               end
             end
           else
-            F[168] = function(fields) -- OldestWaiters.decodeWaiter
+            F[167] = function(fields) -- OldestWaiters.decodeWaiter
               local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
               local queues = {}
               for index = 4, #fields, 2 do
@@ -4597,8 +4611,8 @@ if nextKey or list and list[commandAt] then
               return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
             end
           end
-        elseif n <= 169 then
-          F[169] = function(queue) -- readOldest
+        elseif n <= 168 then
+          F[168] = function(queue) -- readOldest
             local value = queue.entryPosition and values[queue.entryPosition]
             if not value or #value < 24 then return nil end
             local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -4606,25 +4620,25 @@ if nextKey or list and list[commandAt] then
             if not isCurrent then return nil end
             return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
           end
-        elseif n <= 170 then
-          F[170] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-            local oldest = F[169](waiter.queues[keyIndex]) -- readOldest
+        elseif n <= 169 then
+          F[169] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+            local oldest = F[168](waiter.queues[keyIndex]) -- readOldest
             return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
           end
         else
-          F[171] = function(oldLimit, mark, limit) -- carryMark
-            if not F[191](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+          F[170] = function(oldLimit, mark, limit) -- carryMark
+            if not F[190](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
             local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
             return hasMoved and -mark or mark
           end
         end
-      elseif n <= 174 then
-        if n <= 172 then
-          F[172] = function(baseSum) -- createRefunds
+      elseif n <= 173 then
+        if n <= 171 then
+          F[171] = function(baseSum) -- createRefunds
             return { baseSum = baseSum, positions = {}, sizes = {} }
           end
-        elseif n <= 173 then
-          F[173] = function(refunds) -- totalOf
+        elseif n <= 172 then
+          F[172] = function(refunds) -- totalOf
             local total = refunds.baseSum
             for index = 1, #refunds.sizes do
               total = total + refunds.sizes[index]
@@ -4632,30 +4646,30 @@ if nextKey or list and list[commandAt] then
             return total
           end
         else
-          F[174] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[173](refunds) -- totalOf
+          F[173] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[172](refunds) -- totalOf
           end
         end
-      elseif n <= 175 then
-        F[175] = function(refunds, fullAt) -- Refunds.issueMark
-          local position = F[174](refunds, fullAt) -- Refunds.positionOf
+      elseif n <= 174 then
+        F[174] = function(refunds, fullAt) -- Refunds.issueMark
+          local position = F[173](refunds, fullAt) -- Refunds.positionOf
           local lastPosition = refunds.positions[#refunds.positions]
-          if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[173](refunds), {}, {} end -- totalOf
+          if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[172](refunds), {}, {} end -- totalOf
           return position
         end
-      elseif n <= 176 then
-        F[176] = function(policy) -- rulesIdOf
+      elseif n <= 175 then
+        F[175] = function(policy) -- rulesIdOf
           policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
           return policy.rulesId
         end
       else
-        F[177] = function(numbers) -- splitByLimit
+        F[176] = function(numbers) -- splitByLimit
           local byLimit, at = {}, 1
           while true do
             local baseSum, count = numbers[at], numbers[at + 1]
             if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
             at = at + 2
-            local refunds = F[172](baseSum) -- createRefunds
+            local refunds = F[171](baseSum) -- createRefunds
             for index = 1, count do
               refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
               at = at + 2
@@ -4664,40 +4678,40 @@ if nextKey or list and list[commandAt] then
           end
         end
       end
-    elseif n <= 189 then
-      if n <= 183 then
-        if n <= 180 then
-          if n <= 178 then
-            F[178] = function(key, text) -- Refunds.decode
+    elseif n <= 188 then
+      if n <= 182 then
+        if n <= 179 then
+          if n <= 177 then
+            F[177] = function(key, text) -- Refunds.decode
               local count = (#text - 8) / 8
-              local stored = F[177](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-              if #stored == #key.limits and string.sub(text, 1, 8) == F[176](key.policy) then return stored end -- rulesIdOf
+              local stored = F[176](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+              if #stored == #key.limits and string.sub(text, 1, 8) == F[175](key.policy) then return stored end -- rulesIdOf
               local limitCount = #key.limits
               local largest = 0
               for _2, refunds in ipairs(stored) do
-                largest = math.max(largest, F[173](refunds)) -- totalOf
+                largest = math.max(largest, F[172](refunds)) -- totalOf
               end
               local byLimit = {}
               for index = 1, limitCount do
-                byLimit[index] = F[172](largest) -- createRefunds
+                byLimit[index] = F[171](largest) -- createRefunds
               end
               return byLimit
             end
-          elseif n <= 179 then
-            F[179] = function(byLimit, policy) -- Refunds.encode
+          elseif n <= 178 then
+            F[178] = function(byLimit, policy) -- Refunds.encode
               local text, hasAny = '', false
               for _2, refunds in ipairs(byLimit) do
                 local numbers = { refunds.baseSum, #refunds.positions }
                 for index, position in ipairs(refunds.positions) do
                   numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
                 end
-                text = text .. pack(F[107](#numbers), unpack(numbers)) -- Numbers.formatOf
+                text = text .. pack(F[106](#numbers), unpack(numbers)) -- Numbers.formatOf
                 hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
               end
-              return hasAny and F[176](policy) .. text or '' -- rulesIdOf
+              return hasAny and F[175](policy) .. text or '' -- rulesIdOf
             end
           else
-            F[180] = function(limit, state, clearsPrevious) -- clearLimit
+            F[179] = function(limit, state, clearsPrevious) -- clearLimit
               if limit.keepsPrevious and not clearsPrevious then
                 if now < state[6] then F[22](state) end -- freeEarlier
                 if now < state[3] then state[2] = state[5] end
@@ -4711,16 +4725,16 @@ if nextKey or list and list[commandAt] then
               return nil
             end
           end
-        elseif n <= 181 then
-          F[181] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+        elseif n <= 180 then
+          F[180] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
             if onlyLimit then
               do
                 local position = parts[1].position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 local limit = key.limits[onlyLimit]
-                F[180](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-                if limit.entries then F[97](limit.entries) end -- Entries.delete
+                F[179](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+                if limit.entries then F[96](limit.entries) end -- Entries.delete
               end
             else
               do
@@ -4737,10 +4751,10 @@ if nextKey or list and list[commandAt] then
                 key2.ledger = ledger
                 if not clearsPrevious then
                   do
-                    local inactive = F[164](key2) -- Metadata.loadInactive
-                    local oldInactive = F[164](key) -- Metadata.loadInactive
+                    local inactive = F[163](key2) -- Metadata.loadInactive
+                    local oldInactive = F[163](key) -- Metadata.loadInactive
                     for _2, count in ipairs(oldInactive) do
-                      local totalUntil = count.limit.keepsPrevious and F[180](count.limit, count.state) -- clearLimit
+                      local totalUntil = count.limit.keepsPrevious and F[179](count.limit, count.state) -- clearLimit
                       if totalUntil then
                         inactive[#inactive + 1] = count
                         key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -4748,7 +4762,7 @@ if nextKey or list and list[commandAt] then
                     end
                     local hasTotal = #inactive > 0
                     for index, limit in ipairs(key.limits) do
-                      local totalUntil = F[180](limit, key.states[index]) -- clearLimit
+                      local totalUntil = F[179](limit, key.states[index]) -- clearLimit
                       hasTotal = hasTotal or totalUntil ~= nil
                     end
                     if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -4761,8 +4775,8 @@ if nextKey or list and list[commandAt] then
             items[length] = 1
             F[20](parts) -- Answers.pushStates
           end
-        elseif n <= 182 then
-          F[182] = function(durationUs) -- formatDuration
+        elseif n <= 181 then
+          F[181] = function(durationUs) -- formatDuration
             local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
             for _2, unit in ipairs(units) do
               local name, unitUs = unpack(unit)
@@ -4771,26 +4785,26 @@ if nextKey or list and list[commandAt] then
             return nil
           end
         else
-          F[183] = function(limit) -- impliedId
+          F[182] = function(limit) -- impliedId
             if limit.kind == 'calendar-window' then
               return F[25](limit.rule) -- CalendarWindow.impliedId
             elseif limit.kind == 'bucket' then
               return '/1s'
             elseif limit.kind == 'concurrency' then return '/concurrency' end
-            return '/' .. (limit.windowUs and F[182](limit.windowUs) or limit.rule) -- formatDuration
+            return '/' .. (limit.windowUs and F[181](limit.windowUs) or limit.rule) -- formatDuration
           end
         end
-      elseif n <= 186 then
-        if n <= 184 then
-          F[184] = function(limit, text) -- setIdentity
+      elseif n <= 185 then
+        if n <= 183 then
+          F[183] = function(limit, text) -- setIdentity
             limit.text = text
             limit.needsSameId = string.sub(text, 1, 1) == '~'
             limit.countId = limit.needsSameId and string.sub(text, 2) or text
             limit.rule = string.match(limit.countId, '[^=]*$')
-            limit.id = string.match(limit.countId, '^(.*)=') or F[183](limit) -- impliedId
+            limit.id = string.match(limit.countId, '^(.*)=') or F[182](limit) -- impliedId
           end
-        elseif n <= 185 then
-          F[185] = function(rule, pattern) -- numbersIn
+        elseif n <= 184 then
+          F[184] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -4799,10 +4813,10 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         else
-          F[186] = function(rule) -- createKnownLimit
+          F[185] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[185]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[184]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
@@ -4810,23 +4824,23 @@ if nextKey or list and list[commandAt] then
             return limit
           end
         end
-      elseif n <= 187 then
-        F[187] = function(rule) -- createUnknownLimit
+      elseif n <= 186 then
+        F[186] = function(rule) -- createUnknownLimit
           local width = string.match(rule, '^(%d%d?)%l')
           if not width then return nil end
           hasSkippedCount = true
           return { algorithm = { width = tonumber(width), mark = 1 } }
         end
-      elseif n <= 188 then
-        F[188] = function(policy) -- Rules.nameLimits
+      elseif n <= 187 then
+        F[187] = function(policy) -- Rules.nameLimits
           if policy.limits[1].rule then return end
           local nextText = string.gmatch(policy.rules, '[^;]+')
           for _2, limit in ipairs(policy.limits) do
-            F[184](limit, nextText()) -- setIdentity
+            F[183](limit, nextText()) -- setIdentity
           end
         end
       else
-        F[189] = function(limit) -- familyOf
+        F[188] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -4835,23 +4849,23 @@ if nextKey or list and list[commandAt] then
           return limit.rule
         end
       end
-    elseif n <= 195 then
-      if n <= 192 then
-        if n <= 190 then
-          F[190] = function(first, second) -- SameLimit.hasSameFamily
-            return F[189](first) == F[189](second) -- familyOf, familyOf
+    elseif n <= 194 then
+      if n <= 191 then
+        if n <= 189 then
+          F[189] = function(first, second) -- SameLimit.hasSameFamily
+            return F[188](first) == F[188](second) -- familyOf, familyOf
           end
-        elseif n <= 191 then
-          F[191] = function(first, second) -- SameLimit.hasSamePace
-            return F[190](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+        elseif n <= 190 then
+          F[190] = function(first, second) -- SameLimit.hasSamePace
+            return F[189](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
           end
         else
-          F[192] = function(limit) -- hasName
+          F[191] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         end
-      elseif n <= 193 then
-        F[193] = function(oldCounts, limits) -- countUses
+      elseif n <= 192 then
+        F[192] = function(oldCounts, limits) -- countUses
           local all, byId, byUnit = {}, {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             all[#all + 1] = limit
@@ -4866,53 +4880,53 @@ if nextKey or list and list[commandAt] then
           end
           return { limits = all, byId = byId, byUnit = byUnit }
         end
-      elseif n <= 194 then
-        F[194] = function(new, uses) -- areAloneInPace
+      elseif n <= 193 then
+        F[193] = function(new, uses) -- areAloneInPace
           local changed2 = 0
           for _2, limit in ipairs(uses.limits) do
-            if not (uses.byId[limit.id] > 1) and F[191](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
+            if not (uses.byId[limit.id] > 1) and F[190](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
           end
           return changed2 == 2
         end
       else
-        F[195] = function(old, new, uses) -- isSameLimit
+        F[194] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[192](old) and F[192](new) then return F[191](old, new) and F[194](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
-          local onlyNameDiffers = (F[192](old) or F[192](new)) and F[191](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[191](old) and F[191](new) then return F[190](old, new) and F[193](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
+          local onlyNameDiffers = (F[191](old) or F[191](new)) and F[190](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       end
-    elseif n <= 198 then
-      if n <= 196 then
-        F[196] = function(oldCounts, limit, uses) -- findSameCount
+    elseif n <= 197 then
+      if n <= 195 then
+        F[195] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[195](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[194](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
-      elseif n <= 197 then
-        F[197] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[193](oldCounts, limits) -- countUses
+      elseif n <= 196 then
+        F[196] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[192](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[196](oldCounts, limit, uses) -- findSameCount
-            if count and F[190](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[195](oldCounts, limit, uses) -- findSameCount
+            if count and F[189](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       else
-        F[198] = function(count, limits) -- SameLimit.findBucketVersion
-          local kept = count.limit.kind == 'bucket' and F[197]({ count }, limits) or {} -- SameLimit.keptCounts
+        F[197] = function(count, limits) -- SameLimit.findBucketVersion
+          local kept = count.limit.kind == 'bucket' and F[196]({ count }, limits) or {} -- SameLimit.keptCounts
           for index, limit in ipairs(limits) do
             if kept[index] then return limit end
           end
           return nil
         end
       end
-    elseif n <= 199 then
-      F[199] = function(parts) -- TakeOrCharge.run
+    elseif n <= 198 then
+      F[198] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -4923,8 +4937,8 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[167](key) end -- Metadata.storeChoice
-              F[105](key, part.cost) -- KeyState.charge
+              if key.policy.hasCounts then F[166](key) end -- Metadata.storeChoice
+              F[104](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -4935,11 +4949,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[128](parts) -- Answers.pushPeeks
+          F[127](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 200 then
-      F[200] = function(key, addition) -- Tallies.add
+    elseif n <= 199 then
+      F[199] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4957,17 +4971,17 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[201] = function(parts) -- Usage.run
+      F[200] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[129](key, 0, lastChoice) -- Answers.pushPrefix
+        F[128](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[99](key2) -- Holds.list
+          local holds = F[98](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -5012,5 +5026,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script a5f9aba9a76abef96ff138cc4839f90f4c6a11c6 and "user_script:12", see line 12.
+-- If an error of Redis names the script 9d348404c109f69af09de0335ba60d1f0912cf46 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

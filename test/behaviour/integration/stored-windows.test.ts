@@ -72,7 +72,7 @@ describe("a sliding window in Redis", { skip: withoutRedis }, () => {
     assert.partialDeepStrictEqual(await key.checkAt(20), { allowed: true, remaining: 4 });
   });
 
-  test("a busy key adds less than 420 bytes to its value, and a burst less than 50", async () => {
+  test("a busy key adds less than 400 bytes to its value, and a burst less than 50", async () => {
     const key = openKey("busy", 1_000);
     await key.checkAt(0);
     await key.checkAt(1);
@@ -80,7 +80,7 @@ describe("a sliding window in Redis", { skip: withoutRedis }, () => {
 
     for (let seconds = 2; seconds < 130; seconds += 1) await key.checkAt(seconds);
 
-    assert.ok((await key.read()).length < STATES_END + 420);
+    assert.ok((await key.read()).length < STATES_END + 400);
   });
 
   test("spans with more units than 32 bits hold are kept exactly", async () => {

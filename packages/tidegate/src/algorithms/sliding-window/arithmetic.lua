@@ -2,7 +2,8 @@
 -- arithmetic.ts. stores/redis/lua/algorithms.lua describes the members of an algorithm. All times are in microseconds.
 --
 -- It decides from a log of spans (key-spans.lua). The numbers of its state are only stored; see stored-spans.lua.
--- advance() also sets `state.expired`: the units of the oldest span that no longer count.
+-- advance() also sets `state.expired`, the units of the oldest span that no longer count, and `state.oldestAt`, a time
+-- before which none of the others were taken.
 
 local Call = require('call')
 local KeySpans = require('sliding-window/key-spans')
@@ -44,6 +45,11 @@ local function dropExpired(limit, state)
   state.expired = 0
   if state.last <= expiredUpTo(limit) then
     KeySpans.clear(state)
+    state.oldestAt = now
+    return
+  end
+  if #state.older == 0 and state.first > expiredUpTo(limit) then
+    state.oldestAt = state.first
     return
   end
 
@@ -57,7 +63,7 @@ local function dropExpired(limit, state)
   until not hasExpired
 
   local expired = WindowSpan.unitsUpTo(oldest, expiredUpTo(limit))
-  state.expired = expired
+  state.expired, state.oldestAt = expired, Numbers.later(oldest.first, expiredUpTo(limit) + 1)
 end
 
 local function advance(limit, state)
@@ -141,7 +147,7 @@ local function giveFromSpan(limit, state, spans, index, units)
   local span = spans[index]
   local given = math.min(units, span.units - WindowSpan.unitsUpTo(span, expiredUpTo(limit)))
   spans[index] = WindowSpan.cut(span, expiredUpTo(limit), given)
-  StoredSpans.count(state, -given, span.last)
+  StoredSpans.uncount(state, given, span.last)
   return given
 end
 
@@ -172,7 +178,7 @@ function SlidingWindow.endOf(limit, state)
 end
 
 local function unusedFrom(limit, state)
-  return Numbers.later(SlidingWindow.endOf(limit, state), StoredSpans.endOfCounters(limit, state))
+  return StoredSpans.endOf(limit, state)
 end
 
 function SlidingWindow.define()
@@ -200,10 +206,15 @@ function SlidingWindow.summarize(limit, state)
     return 0, 0, 0
   end
 
-  local oldest = emptySpan()
-  KeySpans.read(state, 1, oldest)
-  local first = WindowSpan.timeOfUnit(oldest, state.expired + 1)
-  return state.last, consumed(limit, state), first
+  -- The client needs the exact time of the oldest unit only if no other is left.
+  local units, first = consumed(limit, state), state.oldestAt
+  if units == limit.capacity then
+    local oldest = emptySpan()
+    KeySpans.read(state, 1, oldest)
+    local time = WindowSpan.timeOfUnit(oldest, state.expired + 1)
+    first = time
+  end
+  return state.last, units, first
 end
 
 -- Returns the units of the spans that began after `time`.

@@ -9,9 +9,12 @@
 local KeySpans = {}
 
 -- A span is its first time, its length, its units and its steps. Most fit into the narrow form.
-local NARROW_FORMAT, WIDE_FORMAT = '<dI4I4H', '<dddH'
-local NARROW_BYTES, WIDE_BYTES = 18, 26
-local NARROW_BOUND = 2 ^ 32
+local NARROW_FORMAT, WIDE_FORMAT = '<dI4HH', '<dddd'
+local NARROW_BYTES, WIDE_BYTES = 16, 32
+
+local function fitsNarrow(lengthUs, units)
+  return lengthUs < 2 ^ 32 and units < 2 ^ 16
+end
 
 local function formatOf(state)
   return state.spanBytes == NARROW_BYTES and NARROW_FORMAT or WIDE_FORMAT
@@ -67,7 +70,7 @@ function KeySpans.closeNewest(state)
   end
 
   local lengthUs = state.last - state.first
-  if state.spanBytes == NARROW_BYTES and (lengthUs >= NARROW_BOUND or state.units >= NARROW_BOUND) then
+  if state.spanBytes == NARROW_BYTES and not fitsNarrow(lengthUs, state.units) then
     widen(state)
   end
   state.older = state.older .. struct.pack(formatOf(state), state.first, lengthUs, state.units, state.steps)

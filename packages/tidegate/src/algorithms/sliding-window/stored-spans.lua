@@ -1,15 +1,14 @@
 -- The stored form of sliding windows. Twin of stored-counters.ts.
 --
 -- The three numbers of a state are two clock-aligned counters, which is all that Tidegate 0.1 knows. We keep them up to
--- date, and append the spans of all windows to the value:
+-- date, and append the spans to the value. This trailer has a section for each window, and is read from its end:
 --
---   trailer   section of each window | padding | bytes of the whole trailer | 255
---   section   checksum | total | newest span | size of an older span | bytes of the older spans | older spans
+--   section   older spans | total | newest span | size of an older span | bytes of the older spans | checksum
 --
--- Version 0.1 drops the trailer when it writes a key, or else keeps it as the end of a ledger. In that case its changes
--- show in the checksum of the counters. A window without a valid section is converted from its counters, so both
--- versions can share a key. The checksum is negative and the last byte is 255, because no other number in a value is
--- negative: so neither version can take a trailer for a ledger, nor the reverse.
+-- Version 0.1 drops the trailer when it writes a key, or else copies it as a part of the ledger, for which it must be a
+-- multiple of 8 bytes. Its changes then show in the checksum of the counters. A window without a valid section is
+-- converted from its counters, so both versions can share a key. The checksum is the only negative number in a value,
+-- and so marks a section.
 
 local Call = require('call')
 local KeySpans = require('sliding-window/key-spans')
@@ -25,9 +24,8 @@ local now, isInRange = Call.now, Numbers.isInRange
 local START, COUNT = WindowCount.START, WindowCount.COUNT
 local PREVIOUS = 3
 
-local SECTION_FORMAT, SECTION_BYTES = '<dddddHBH', 45
-local FOOTER_FORMAT, FOOTER_BYTES = '<HB', 3
-local LAST_BYTE = 255
+-- All of a section but its older spans.
+local SUMMARY_FORMAT, SUMMARY_BYTES = '<ddddHHI4d', 48
 
 -- The counters
 
@@ -43,23 +41,26 @@ function StoredSpans.advanceCounters(limit, state)
   end
 end
 
-local function withinBounds(count)
-  return count < 0 and 0 or count > WindowCount.MAX_COUNT and WindowCount.MAX_COUNT or count
-end
-
--- Adds units to the counter for their time. They are negative if they were given back.
+-- Adds units to the counter for their time.
 function StoredSpans.count(state, units, time)
   if time >= state[START] then
-    state[COUNT] = withinBounds(state[COUNT] + units)
+    state[COUNT] = state[COUNT] + units
   else
-    state[PREVIOUS] = withinBounds(state[PREVIOUS] + units)
+    state[PREVIOUS] = state[PREVIOUS] + units
   end
 end
 
--- Returns the instant until which version 0.1 counts units. It expects the key to last that long.
-function StoredSpans.endOfCounters(limit, state)
-  return state[COUNT] > 0 and state[START] + 2 * limit.windowUs
-    or state[PREVIOUS] > 0 and state[START] + limit.windowUs
+-- The time of the units is only roughly known, so their counter may have fewer.
+function StoredSpans.uncount(state, units, time)
+  StoredSpans.count(state, -units, time)
+  state[COUNT], state[PREVIOUS] = math.max(state[COUNT], 0), math.max(state[PREVIOUS], 0)
+end
+
+-- Returns the instant from which neither the counters nor the spans have units. Version 0.1 expects a key to last until
+-- the end of the window after its last request.
+function StoredSpans.endOf(limit, state)
+  return (state[COUNT] > 0 or state.total > 0 and state.last >= state[START]) and state[START] + 2 * limit.windowUs
+    or (state[PREVIOUS] > 0 or state.total > 0) and state[START] + limit.windowUs
     or 0
 end
 
@@ -82,85 +83,78 @@ local function checksumOf(state)
   return -1 - state[START] - state[COUNT] - state[PREVIOUS]
 end
 
--- Returns the first byte of a value's trailer; the byte after the value if it has none.
-function StoredSpans.findTrailer(value)
-  local trailerAt = #value + 1
-  if #value > SECTION_BYTES then
-    local bytes, lastByte = struct.unpack(FOOTER_FORMAT, value, trailerAt - FOOTER_BYTES)
-    if lastByte == LAST_BYTE and bytes < #value then
-      trailerAt = trailerAt - bytes
-    end
-  end
-  return trailerAt
-end
-
--- Fills a state, which has its counters already, from the section at a byte of `text`. Returns the byte after the
--- section; nil if it is missing, outdated or malformed.
-function StoredSpans.readSection(state, text, offset)
-  local olderAt = offset + SECTION_BYTES
-  if olderAt > #text then
+-- Fills a state, which has only its counters so far, from the section of `text` that ends with the byte `lastAt`.
+-- Returns the byte before the section; nil if it is missing, outdated or malformed.
+function StoredSpans.readSection(state, text, lastAt)
+  local olderEnd = lastAt - SUMMARY_BYTES
+  if olderEnd < 0 then
     return nil
   end
 
-  local checksum, total, first, last, units, steps, spanBytes, olderBytes = struct.unpack(SECTION_FORMAT, text, offset)
-  local nextAt = olderAt + olderBytes
-  local isWhole = nextAt <= #text and KeySpans.isValidSize(spanBytes, olderBytes)
-  local hasValidNumbers = isInRange(total) and isInRange(last) and first <= last and steps <= units and units <= total
-  if checksum ~= checksumOf(state) or not (isWhole and hasValidNumbers) then
+  local total, first, last, units, steps, spanBytes, olderBytes, checksum =
+    struct.unpack(SUMMARY_FORMAT, text, olderEnd + 1)
+  local before = olderEnd - olderBytes
+  local hasValidNumbers = steps <= units and units <= total and isInRange(last - first + total)
+  if not (checksum == checksumOf(state) and before >= 0 and hasValidNumbers) then
     return nil
   end
 
   state.total, state.first, state.last, state.units, state.steps = total, first, last, units, steps
-  state.older, state.spanBytes = olderBytes > 0 and string.sub(text, olderAt, nextAt - 1) or '', spanBytes
-  return nextAt
+  if olderBytes > 0 then
+    if not KeySpans.isValidSize(spanBytes, olderBytes) then
+      return nil
+    end
+    state.older, state.spanBytes = string.sub(text, before + 1, olderEnd), spanBytes
+  end
+  return before
 end
 
-function StoredSpans.encodeSection(state)
-  local checksum, olderBytes = checksumOf(state), #state.older
+-- Returns the part of a section after `state.older`.
+function StoredSpans.encodeSummary(state)
   local first, last, units, steps = state.first, state.last, state.units, state.steps
-  local head =
-    struct.pack(SECTION_FORMAT, checksum, state.total, first, last, units, steps, state.spanBytes, olderBytes)
-  return head .. state.older
-end
-
--- Returns a value with a trailer. Version 0.1 accepts a ledger only if the rest of the value is whole numbers.
-function StoredSpans.append(value, sections, hasLedger)
-  local padding = hasLedger and string.rep('\0', -(#sections + FOOTER_BYTES) % Numbers.BYTES) or ''
-  local footer = struct.pack(FOOTER_FORMAT, #sections + #padding + FOOTER_BYTES, LAST_BYTE)
-  return value .. sections .. padding .. footer
+  local checksum = checksumOf(state)
+  return struct.pack(SUMMARY_FORMAT, state.total, first, last, units, steps, state.spanBytes, #state.older, checksum)
 end
 
 -- The second stage of the script uses the rest, for all limits of a key at once.
 
 -- Returns a value without its trailer, and the trailer.
 function StoredSpans.split(value)
-  local trailerAt = StoredSpans.findTrailer(value)
-  if trailerAt > #value then
+  local lastAt = #value
+  while lastAt > SUMMARY_BYTES do
+    local olderBytes, checksum = struct.unpack('<I4d', value, lastAt - 11)
+    if not (checksum < 0 and olderBytes < lastAt - SUMMARY_BYTES) then
+      break
+    end
+    lastAt = lastAt - SUMMARY_BYTES - olderBytes
+  end
+
+  if lastAt == #value then
     return value, ''
   end
-  return string.sub(value, 1, trailerAt - 1), string.sub(value, trailerAt)
+  return string.sub(value, 1, lastAt), string.sub(value, lastAt + 1)
 end
 
 function StoredSpans.readAll(limits, states, trailer)
-  local offset = 1
+  local lastAt = #trailer
   for index = 1, #limits do
     if limits[index].hasSpans then
-      offset = offset and StoredSpans.readSection(states[index], trailer, offset)
-      if not offset then
+      KeySpans.clear(states[index])
+      lastAt = lastAt and StoredSpans.readSection(states[index], trailer, lastAt)
+      if not lastAt then
         convertCounters(limits[index], states[index])
       end
     end
   end
 end
 
-function StoredSpans.appendAll(value, limits, states, hasLedger)
-  local sections = ''
-  for index = 1, #limits do
+function StoredSpans.appendAll(value, limits, states)
+  for index = #limits, 1, -1 do
     if limits[index].hasSpans then
-      sections = sections .. StoredSpans.encodeSection(states[index])
+      value = value .. states[index].older .. StoredSpans.encodeSummary(states[index])
     end
   end
-  return sections == '' and value or StoredSpans.append(value, sections, hasLedger)
+  return value
 end
 
 return StoredSpans

@@ -91,7 +91,7 @@ function Counts.encode(counts)
   end
 
   local limits, states = listLimitsAndStates(counts)
-  return StoredSpans.appendAll(table.concat(texts, ';') .. '|' .. numbers, limits, states, false)
+  return StoredSpans.appendAll(table.concat(texts, ';') .. '|' .. numbers, limits, states)
 end
 
 -- Returns the instant from which a count is as if never used, but not one before now. An unknown count ends at once.

@@ -119,7 +119,8 @@ function KeyReader.read(position, isPeek)
   end
 
   if key.value then
-    key.value, key.trailer = StoredSpans.split(key.value)
+    local value, trailer = StoredSpans.split(key.value)
+    key.value, key.trailer = value, trailer
     local isRead = readUsualValue(key)
     if isRead or readUnusualValue(key) then
       return key

@@ -53,7 +53,7 @@ end
 function KeyWriter.write(key)
   local value, neededUntil = encodeValue(key)
   if key.policy.hasSpans then
-    value = StoredSpans.appendAll(value, key.limits, key.states, key.ledger or key.endedLedger)
+    value = StoredSpans.appendAll(value, key.limits, key.states)
   end
   local unusedFrom = KeyState.unusedFrom(key)
   local statesEnd = Numbers.later(unusedFrom, now)

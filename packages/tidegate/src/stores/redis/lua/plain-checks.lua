@@ -58,7 +58,7 @@ local function runCheck(key, policyAt, cost)
 
   repeat
     local result = PlainKey.decide(policyAt, key.value, isPeek(cost) and -1 - cost or cost, mode)
-    PlainKey.appendSpans(result, result.valueWithLedger)
+    PlainKey.appendSpans(result)
     local needsSecondAttempt = false
 
     if result.isDeferred or mustReportHolds(result, policyAt, cost) then

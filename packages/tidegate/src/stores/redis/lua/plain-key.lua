@@ -54,14 +54,14 @@ local function writeState(result, cursor, state, width)
   end
 end
 
--- Reads the next section of the old value's trailer. Counters without their spans are left to the second stage.
-local function readSpans(result, cursor, state, oldValue)
-  if not cursor.trailerAt then
-    local trailerAt = StoredSpans.findTrailer(oldValue)
-    cursor.trailerAt, cursor.sectionAt = trailerAt, trailerAt
+-- Adds the spans of a window to the new trailer. Each string costs time by its length, so the last section's two parts
+-- are joined only with the whole value.
+local function addSection(result, state)
+  if result.summary then
+    result.laterSections = result.older .. result.summary .. result.laterSections
   end
-  local nextAt = StoredSpans.readSection(state, oldValue, cursor.sectionAt)
-  cursor.sectionAt, result.isDeferred = nextAt, not nextAt
+  local summary = StoredSpans.encodeSummary(state)
+  result.older, result.summary = state.older, summary
 end
 
 -- Decides the limit at the cursor, and moves the cursor to the next one.
@@ -96,10 +96,13 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
     end
 
     if algorithm.hasSpans then
-      readSpans(result, cursor, state, oldValue)
-      if result.isDeferred then
+      -- Counters without their spans are left to the second stage.
+      local before = StoredSpans.readSection(state, oldValue, cursor.lastAt)
+      if not before then
+        result.isDeferred = true
         return
       end
+      cursor.lastAt = before
     end
 
     local oldEnd = algorithm.unusedFrom(limit, state)
@@ -126,8 +129,7 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
 
   if algorithm.hasSpans then
     PlainState.pushSpansToReply(limit, state, waitUs, mode.isCheck)
-    local section = StoredSpans.encodeSection(state)
-    result.sections = result.sections and result.sections .. section or section
+    addSection(result, state)
   else
     PlainState.pushToReply(limit, state, algorithm.width, mode.isCheck)
   end
@@ -165,7 +167,9 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
     mayHaveHolds = false, -- whether reservations may hold units of the key
     periodStart = 0, -- the start of the newest fixed or calendar window
     valueWithLedger = nil, -- if the old value has a ledger: that value, without its trailer
-    sections = nil, -- the spans of the sliding windows, for appendSpans()
+    older = nil, -- the new trailer, see addSection()
+    summary = nil,
+    laterSections = '',
   }
 
   -- A key with a block, another plan or other limits has another header.
@@ -178,24 +182,22 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
     lastItemAt = Policies.firstChecksAt(policyAt) - 1,
     pendingFirst = nil, -- see writeState()
     pendingSecond = nil,
-    trailerAt = nil, -- see readSpans()
-    sectionAt = nil,
+    lastAt = oldValue and #oldValue, -- the last byte of the old value before the sections that have been read
   }
   while hasMoreLimits(cursor) and not result.isDeferred do
     decideLimit(result, cursor, oldValue, cost, mode)
   end
 
-  if oldValue and (cursor.trailerAt or #oldValue + 1) > result.offset and not result.isDeferred then
-    keepLedger(result, cursor.trailerAt and string.sub(oldValue, 1, cursor.trailerAt - 1) or oldValue)
+  if oldValue and cursor.lastAt >= result.offset and not result.isDeferred then
+    keepLedger(result, result.summary and string.sub(oldValue, 1, cursor.lastAt) or oldValue)
   end
   return result
 end
 
 -- Completes the new value in a result of decide(), once its ledger is final.
-function PlainKey.appendSpans(result, hasLedger)
-  if result.sections and not result.isDeferred then
-    local value = StoredSpans.append(result.value, result.sections, hasLedger)
-    result.value = value
+function PlainKey.appendSpans(result)
+  if result.summary then
+    result.value = result.value .. result.older .. result.summary .. result.laterSections
   end
 end
 

@@ -112,7 +112,7 @@ local function decidePart(take, partAt, policyAtByKey)
   if isReservation(take) and canBeTaken(result) then
     reservePart(take, part, result)
   end
-  PlainKey.appendSpans(result, result.valueWithLedger or isReservation(take))
+  PlainKey.appendSpans(result)
   return result
 end
 
