@@ -71,7 +71,7 @@ import {
   startOfWindow,
   waitCounters,
 } from "./sliding-window/counters.ts";
-import { summaryOf } from "./sliding-window/key-spans.ts";
+import { lastTimeOf } from "./sliding-window/key-spans.ts";
 import { EntryLog } from "./state/entry-log.ts";
 import { Permits } from "./state/permits.ts";
 import type { State } from "./state/state.ts";
@@ -255,7 +255,7 @@ export function markOf(limit: CompiledLimit, state: State): number {
     case "calendar-window":
       return startOfCount(state);
     case "sliding-window":
-      return limit.hasCounters ? startOfCount(state) : summaryOf(state).last;
+      return limit.hasCounters ? startOfCount(state) : lastTimeOf(state);
     case "sliding-log":
       return newestTimeOf(state);
     case "concurrency":

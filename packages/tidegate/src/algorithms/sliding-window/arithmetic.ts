@@ -14,7 +14,10 @@ import type { State } from "../state/state.ts";
 import { MAX_COUNT } from "../window-count.ts";
 import {
   countSpans,
+  endOfOldest,
+  firstTimeOf,
   insertSpan,
+  lastTimeOf,
   listSpans,
   openLog,
   removeSpan,
@@ -23,6 +26,7 @@ import {
   shrinkLog,
   spanAt,
   summaryOf,
+  summaryUnitsOf,
   sumUnits,
 } from "./key-spans.ts";
 import { createSpan, cutSpan, timeOfUnit, unitsUpTo, type WindowSpan } from "./window-span.ts";
@@ -44,11 +48,11 @@ function expiredUpTo({ windowUs }: SlidingWindowLimit, { now }: State): number {
 
 /** Brings the state to `now`: drops the spans that have expired. */
 export function advanceSlidingWindow(limit: SlidingWindowLimit, state: State): void {
-  const isClockSteppedBack = summaryOf(state).last - state.now > limit.windowUs;
+  const isClockSteppedBack = lastTimeOf(state) - state.now > limit.windowUs;
   if (isClockSteppedBack) moveAllToNow(state);
 
   const expired = expiredUpTo(limit, state);
-  while (countSpans(state) > 0 && spanAt(state, 0).last <= expired) removeSpan(state, 0);
+  while (countSpans(state) > 0 && endOfOldest(state) <= expired) removeSpan(state, 0);
   summarize(limit, state);
 }
 
@@ -67,12 +71,13 @@ export function summarize(limit: SlidingWindowLimit, state: State): void {
   const oldest = log.at(0);
   const expiredUnits = unitsUpTo(oldest, expiredUpTo(limit, state));
   const first = timeOfUnit(oldest, expiredUnits + 1);
-  setSummary(state, first, log.at(log.size - 1).last, log.units - expiredUnits);
+  setSummary(state, first, log.lastAt(log.size - 1), log.units - expiredUnits);
 }
 
 export function consumedSlidingWindow(limit: SlidingWindowLimit, state: State): number {
-  const summary = summaryOf(state);
-  return summary.units - unitsUpTo(summary, expiredUpTo(limit, state));
+  const expired = expiredUpTo(limit, state);
+  const expiredUnits = firstTimeOf(state) > expired ? 0 : unitsUpTo(summaryOf(state), expired);
+  return summaryUnitsOf(state) - expiredUnits;
 }
 
 /** Returns the units in use of a state that need not be advanced. Changes nothing. */
@@ -108,7 +113,17 @@ export function nextUnitAfterSlidingWindow(limit: SlidingWindowLimit, state: Sta
 /** Adds `units` without checking the limit. */
 export function takeSlidingWindow(limit: SlidingWindowLimit, state: State, units: number): void {
   // After a small step back of the clock, new units join the newest span until the clock has caught up.
-  addUnits(limit, state, units, Math.max(Math.ceil(state.now), summaryOf(state).last));
+  const time = Math.max(Math.ceil(state.now), lastTimeOf(state));
+  const count = countSpans(state);
+  const hasJoined = count > 0 && tryJoin(limit, state, count - 1, units, time);
+  if (!hasJoined) insertSpan(state, count, createSpan(time, time, units));
+
+  // Of several spans, the oldest is as it was.
+  if (count > 1) {
+    setSummary(state, firstTimeOf(state), time, summaryUnitsOf(state) + units);
+  } else {
+    summarize(limit, state);
+  }
 }
 
 /** Adds units that were taken at any `time`, to a neighbouring span if possible. */
@@ -193,8 +208,7 @@ function giveFromSpan(
 
 /** Returns the microseconds until no units count. */
 export function resetAfterSlidingWindow({ windowUs }: SlidingWindowLimit, state: State): number {
-  const { last, units } = summaryOf(state);
-  return units > 0 ? last + windowUs - state.now : 0;
+  return summaryUnitsOf(state) > 0 ? lastTimeOf(state) + windowUs - state.now : 0;
 }
 
 /** Returns the units that certainly count, which leaves out a span that has begun to leave. */

@@ -25,6 +25,11 @@ export function summaryOf({ numbers, at }: State): WindowSpan {
   return createSpan(numbers[at + FIRST]!, numbers[at + LAST]!, numbers[at + UNITS]!);
 }
 
+// The same numbers one by one, which allocates nothing.
+export const firstTimeOf = ({ numbers, at }: State) => numbers[at + FIRST]!;
+export const lastTimeOf = ({ numbers, at }: State) => numbers[at + LAST]!;
+export const summaryUnitsOf = ({ numbers, at }: State) => numbers[at + UNITS]!;
+
 export function setSummary(
   { numbers, at }: State,
   first: number,
@@ -37,17 +42,22 @@ export function setSummary(
 }
 
 export function countSpans(state: State): number {
-  return logOf(state)?.size ?? Math.min(state.numbers[state.at + UNITS]!, 1);
+  return logOf(state)?.size ?? Math.min(summaryUnitsOf(state), 1);
 }
 
 /** Returns the units of all spans, including those of the oldest that no longer count. */
 export function sumUnits(state: State): number {
-  return logOf(state)?.units ?? state.numbers[state.at + UNITS]!;
+  return logOf(state)?.units ?? summaryUnitsOf(state);
 }
 
 export function spanAt(state: State, index: number): WindowSpan {
   const log = logOf(state);
   return log === undefined ? summaryOf(state) : log.at(index);
+}
+
+/** Returns the last time of the oldest span. */
+export function endOfOldest(state: State): number {
+  return logOf(state)?.lastAt(0) ?? lastTimeOf(state);
 }
 
 export function listSpans(state: State): WindowSpan[] {

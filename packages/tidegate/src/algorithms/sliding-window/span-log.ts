@@ -6,7 +6,7 @@ import type { WindowSpan } from "./window-span.ts";
 const SPAN_WIDTH = 4;
 
 /** The size of a log without its spans, as measured. */
-const OVERHEAD_BYTES = 200;
+const OVERHEAD_BYTES = 180;
 
 export class SpanLog {
   /** The array is replaced when its length changes, so it has no spare room, and a view can share it. */
@@ -34,6 +34,10 @@ export class SpanLog {
       units: numbers[at + 2]!,
       steps: numbers[at + 3]!,
     };
+  }
+
+  lastAt(index: number): number {
+    return this.numbers[SPAN_WIDTH * index + 1]!;
   }
 
   set(index: number, { first, last, units, steps }: WindowSpan): void {

@@ -19,8 +19,8 @@ const MAX_STEPS = 65_535;
 
 /** Returns a span of requests that have one `cost` each. */
 export function createSpan(first: number, last: number, units: number, cost = 1): WindowSpan {
-  const steps = Math.min(Math.max(Math.round(units / cost), 1), MAX_STEPS);
-  return { first, last, units, steps };
+  const requests = cost === 1 ? units : Math.round(units / cost);
+  return { first, last, units, steps: Math.min(requests, MAX_STEPS) };
 }
 
 /** Whether a span follows from its times and its units alone. */
@@ -30,11 +30,13 @@ export function hasSingleUnits({ first, last, units, steps }: WindowSpan): boole
 
 /** Returns the units that were taken up to and including `time`. */
 export function unitsUpTo(span: WindowSpan, time: number): number {
-  return unitsInSteps(span, stepsUpTo(span, time));
+  return time < span.first ? 0 : unitsInSteps(span, stepsUpTo(span, time));
 }
 
 /** The inverse of unitsUpTo(): returns the time by which `units` were taken. */
 export function timeOfUnit(span: WindowSpan, units: number): number {
+  if (units === 1 && span.steps > 1) return span.first;
+
   // With very large numbers, rounding can leave either result one too low.
   let step = Math.min(Math.ceil((units * span.steps) / span.units), span.steps);
   if (unitsInSteps(span, step) < units) step += 1;

@@ -124,7 +124,7 @@ export class KeyTable {
 
   /** Gives a key a list for its spans, if it may need one. Call it before a charge, and recountBytes() after it. */
   prepareEntries(slot: number): void {
-    if (this.mayHaveSpans) this.#extras.openEntries(slot);
+    if (this.mayHaveSpans) this.#extras.openEntries(slot, this.limitsOf(slot).length);
   }
 
   /** Like stateOf(), with the metadata. Plain checks need none, and are faster without. */

@@ -37,9 +37,9 @@ export class SlotExtras {
   }
 
   /** Gives a key an empty list of entries, unless it has a list. */
-  openEntries(slot: number): void {
+  openEntries(slot: number, limitCount: number): void {
     this.entries ??= [];
-    this.entries[slot] ??= [];
+    this.entries[slot] ??= new Array(limitCount);
   }
 
   /** Drops a key's list of entries if it is empty. */
