@@ -12,6 +12,7 @@ export {
   isKnown,
   parseChange,
   sizeOf,
+  toJson,
 } from "./changes/change.ts";
 export { ChangeLog } from "./changes/change-log.ts";
 export {
@@ -43,6 +44,7 @@ export { type PolicyEdits, removedIds, summarizeEdits } from "./changes/policy-e
 export {
   findMisfit,
   type KeyForm,
+  type KeyHasher,
   type PolicyRules,
   type ProposedPolicy,
 } from "./changes/policy-rules.ts";

@@ -189,6 +189,7 @@ async function openContext(
     ...infrastructure,
     node,
     limiter,
+    plainKeys: node.plainKeys,
     readiness,
     secure,
     tracing,

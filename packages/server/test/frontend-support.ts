@@ -196,6 +196,10 @@ export function createFrontendContext(
       limiter,
       common,
     ),
+    plainKeys: {
+      mayHash: () => false,
+      isDue: () => false,
+    } as unknown as FrontendContext["plainKeys"],
     node: node as unknown as ServiceNode,
     httpRoutes: {},
     grpcServices: [],

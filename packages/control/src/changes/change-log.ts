@@ -9,8 +9,17 @@ import { drawBytes } from "../base/random.ts";
 import type { Steps } from "../base/slices.ts";
 import type { Timers } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogHead, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
-import { type Change, type ChangeTarget, endOf, sizeOf, weightOf } from "./change.ts";
+import {
+  type Change,
+  type ChangeTarget,
+  endOf,
+  hashKeyOf,
+  sizeOf,
+  toJson,
+  weightOf,
+} from "./change.ts";
 import { LatestChanges } from "./latest-changes.ts";
+import type { PolicyRules } from "./policy-rules.ts";
 
 export class ChangeLog {
   // The head of the log. add() advances it. LocalLog and DeploymentGuard also set it, from the head of another copy.
@@ -38,6 +47,7 @@ export class ChangeLog {
   readonly #latest = new LatestChanges();
   /** By id: when a change was replaced by an author who had seen it. */
   readonly #replacedAt = new Map<string, string>();
+  #hashers: PolicyRules["hashers"];
 
   constructor(secret: string) {
     this.secret = secret;
@@ -107,6 +117,7 @@ export class ChangeLog {
   /** Adds a change that the log lacks. */
   add(change: Change): void {
     const { at, replaces } = change;
+    hashKeyOf(change, this.#hashers?.get(change.policy));
     this.#changes.push(change);
     this.#byId.set(change.id, change);
     if (replaces !== undefined) this.#replacedAt.set(replaces, at);
@@ -116,6 +127,27 @@ export class ChangeLog {
     this.#bytes += sizeOf(change);
     this.revision = Math.max(this.revision, change.revision);
     if (at > this.lastAt) this.lastAt = at;
+  }
+
+  /** Returns the form in which a policy's keys are stored and shown. */
+  hashKey(policy: string, key: string): string {
+    return this.#hashers?.get(policy)?.ofKey(key) ?? key;
+  }
+
+  /** Sets how keys are hashed, also those of the earlier changes. Returns the changes that this may affect. */
+  setHashers(hashers: PolicyRules["hashers"]): Change[] {
+    const earlier = this.#hashers;
+    this.#hashers = hashers;
+
+    const affected = this.#changes.filter(
+      ({ policy }) => earlier?.get(policy)?.id !== hashers?.get(policy)?.id,
+    );
+    for (const change of affected) this.#latest.delete(change);
+    for (const change of affected) {
+      hashKeyOf(change, hashers?.get(change.policy));
+      this.#latest.offer(change);
+    }
+    return affected;
   }
 
   /** Drops the changes for which `isOver` returns true. Returns those that were the last of their target. */
@@ -156,7 +188,7 @@ export class ChangeLog {
     const entries: string[] = [];
     let bytes = 0;
     while (start + entries.length < length && bytes < PAGE_BYTES) {
-      const json = JSON.stringify(this.#changes[start + entries.length]);
+      const json = toJson(this.#changes[start + entries.length]!);
       entries.push(json);
       bytes += json.length;
     }

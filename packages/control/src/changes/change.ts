@@ -9,6 +9,7 @@ import { toMs } from "../base/dates.ts";
 import type { LogEntry } from "../cluster/cluster.ts";
 import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./definitions.ts";
 import type { PolicyEdits } from "./policy-edits.ts";
+import type { KeyHasher } from "./policy-rules.ts";
 
 /** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
 export const CHANGE_KINDS = [
@@ -98,9 +99,34 @@ export function endOf({ kind, isSet, after }: Change): number {
   return untilOf(after as OverrideDefinition);
 }
 
+/** The keys of changes as they were written, if hashKeyOf() has replaced them. */
+const writtenKeys = new WeakMap<Change, string>();
+
+/**
+ * Hashes the key of a change in memory. Version 0.1 wrote credentials as they are, and the change is still stored and
+ * sent in that form, because all copies of the log must have the same text, and older nodes cannot match a hash.
+ * @param hasher that of the change's policy. Without one, the change gets its written key back.
+ */
+export function hashKeyOf(change: Change, hasher: KeyHasher | undefined): void {
+  const written = writtenKeys.get(change) ?? change.key;
+  if (written === undefined) return;
+
+  const mayBePattern = change.kind === "override" || change.kind === "plan";
+  const key = (mayBePattern ? hasher?.ofOverride(written) : hasher?.ofKey(written)) ?? written;
+  if (key === change.key) return;
+  writtenKeys.set(change, written);
+  Object.assign(change, { key });
+}
+
+/** Returns a change as it is stored. */
+export function toJson(change: Change): string {
+  const key = writtenKeys.get(change);
+  return JSON.stringify(key === undefined ? change : { ...change, key });
+}
+
 /** Returns the size of a change as JSON, in bytes. */
 export function sizeOf(change: Change): number {
-  return Buffer.byteLength(JSON.stringify(change));
+  return Buffer.byteLength(toJson(change));
 }
 
 /** Returns the number that a change adds to the digest of a log: 48 bits of a hash of its id. */
@@ -110,7 +136,7 @@ export function weightOf({ id }: Change): number {
 
 /** Returns a change in the form in which it is written to another copy of the log. */
 export function entryOf(change: Change): LogEntry {
-  return [weightOf(change), JSON.stringify(change)];
+  return [weightOf(change), toJson(change)];
 }
 
 /** @throws Error if the string is not a valid change. The message never quotes it, since it may hold personal data. */

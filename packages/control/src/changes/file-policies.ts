@@ -17,6 +17,7 @@ import { LargeMap } from "tidegate/internal/platform";
 import type { Steps } from "../base/slices.ts";
 import type { ChangeValue } from "./change.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
+import type { KeyHasher } from "./policy-rules.ts";
 
 /** A policy as it is written, without run-time changes. */
 export interface FilePolicy {
@@ -55,14 +56,19 @@ export interface PolicySource {
   readonly overridesFile?: string;
 }
 
-export function* indexPolicy(name: string, options: PolicyOptions): Steps<FilePolicy> {
+/** @param hasher hashes the keys of the overrides, if the policy is counted by a credential. */
+export function* indexPolicy(
+  name: string,
+  options: PolicyOptions,
+  hasher?: KeyHasher,
+): Steps<FilePolicy> {
   const definition = definePolicy(options);
   const overrides = new LargeMap<OverrideOptions>();
   const digest = createHash("sha256").update(JSON.stringify(definition));
   const pin = createPinner(name, definition);
 
   for (const written of options.overrides ?? []) {
-    const override = pin(written);
+    const override = pin(hasher ? { ...written, key: hasher.ofOverride(written.key) } : written);
     overrides.set(canonicalKey(override.key), override);
     digest.update(JSON.stringify([override.key, defineOverride(override)]));
     yield;

@@ -1,8 +1,8 @@
 // Applies the log of changes to the limiter of a node: a service, or an application.
 
-import type { Grant } from "tidegate/internal/service";
 import type { Logger } from "../base/logger.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
+import { applyGrants } from "./apply-grants.ts";
 import { type Change, isKnown } from "./change.ts";
 import { ChangeLog, drawSecret } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./policies/live-policies.ts";
@@ -33,20 +33,22 @@ export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | 
 
 /** The node has no policies at first. Set them, and then call `changes.follow()`. */
 export function followChanges(options: FollowerOptions, rules: PolicyRules): Follower {
-  const { timers, sharedClock, file, saved: savedLog } = options;
+  const { entries, timers, sharedClock, file, saved: savedLog } = options;
   const problems = new Problems(options.logger, timers);
   reportUnknown(problems, savedLog?.changes ?? []);
 
   const log = savedLog ?? new ChangeLog(drawSecret(timers));
+  log.setHashers(rules.hashers);
+  entries.grants.hashKey = (policy, key) => log.hashKey(policy, key);
   const policies = new LivePolicies({ ...options, problems, log }, rules);
-  applyGrants(options, log, log.changes);
+  applyGrants({ entries, log }, log.changes);
 
   let isStopped = false;
   async function applyChanges(added: readonly Change[], dropped: readonly Change[]): Promise<void> {
     if (isStopped) return;
     const affected = [...added, ...dropped];
     reportUnknown(problems, added);
-    applyGrants(options, log, affected);
+    applyGrants({ entries, log }, affected);
     await policies.apply(affected);
     options.applied(added.filter(isKnown), policies);
   }
@@ -70,18 +72,6 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
       await Promise.all([policies.stop(), sharedLog.stop()]);
     },
   };
-}
-
-/** The limiter keeps grants apart from its policies, so they need no new build. */
-function applyGrants(
-  { entries }: FollowerOptions,
-  log: ChangeLog,
-  changes: readonly Change[],
-): void {
-  for (const change of changes.filter(({ kind }) => kind === "grant")) {
-    const grant = (log.latest(change)?.after ?? undefined) as Grant | undefined;
-    entries.setGrant({ policy: change.policy, key: change.key!, id: change.grantId! }, grant);
-  }
 }
 
 /** The log keeps a change of a newer version, and passes it on. The problem lasts until the node is upgraded. */

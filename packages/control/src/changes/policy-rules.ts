@@ -1,6 +1,7 @@
 // The demands of the frontends on policies and keys. They apply to the file, and to changes at run time.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
+import type { KeyAlias } from "tidegate/internal/service";
 
 /** A policy that is about to come into force. */
 export interface ProposedPolicy {
@@ -24,11 +25,25 @@ export interface KeyForm {
   fits(key: string, isOverride: boolean): boolean;
 }
 
+/** Hashes the credentials in the keys of one policy. A key that is hashed already stays as it is. */
+export interface KeyHasher {
+  /** Equal for hashers with the same results. */
+  readonly id: string;
+  /** Returns the form in which a key is stored and shown. */
+  ofKey(key: string): string;
+  /** The same for the key of an override, which may be a pattern. */
+  ofOverride(key: string): string;
+  /** Lets a request with a credential find the overrides that have its hash. */
+  readonly alias: KeyAlias;
+}
+
 export interface PolicyRules {
   /** @throws TidegateError INVALID_OPTION if a frontend uses the policy, and cannot enforce it. */
   validate(policy: ProposedPolicy): void;
   /** By policy. */
   readonly keyForms: ReadonlyMap<string, readonly KeyForm[]>;
+  /** For the policies that are counted by a credential. */
+  readonly hashers?: ReadonlyMap<string, KeyHasher>;
 }
 
 /** Returns the description of a form if a key fits none of them. */

@@ -52,6 +52,8 @@ export class RequestCounters {
   readonly keys = new DistinctKeys();
   /** The node sets this if `log.denials` is on. */
   denialLog: DenialLog | undefined;
+  /** Returns a key as it is recorded. The service replaces this, because a decision may have a credential. */
+  hashKey = (_policy: string, key: string): string => key;
 
   /** Adds or changes a policy; without facts, removes it. */
   setPolicy(name: string, facts: PolicyFacts | undefined): void {
@@ -109,7 +111,7 @@ export class RequestCounters {
     if (decision.shadow) this.#countShadowDenials(decision);
     counts.remaining.observe(decision.remaining);
 
-    const { key } = decision;
+    const key = this.hashKey(decision.policy, decision.key);
     const hash = hashOf(key);
     const traffic = policy.ensureTraffic();
     this.keys.add(hash);
@@ -120,7 +122,7 @@ export class RequestCounters {
       // A denial is a "hit" of the limit, in the name of its metric.
       counts.totals.hits += 1;
       traffic.deny(key, hash, DENIAL_REASONS[source] ?? decision.limitName, cost);
-      this.denialLog?.add(decision, byUnit ?? cost);
+      this.denialLog?.add({ ...decision, key }, byUnit ?? cost);
     }
   }
 
@@ -142,7 +144,7 @@ export class RequestCounters {
 
   /** Adds a key that a list of requests has charged, besides the key in its decision. */
   alsoCharged(policy: string, key: string, cost: number): void {
-    this.#trafficOf(policy).allow(key, hashOf(key), cost);
+    this.#addUse(policy, key, cost, 1);
   }
 
   /** Adds one check of an allowed request from Envoy. The key's traffic gets a request, and the units that it spent. */
@@ -151,13 +153,13 @@ export class RequestCounters {
     if (decision.shadow) this.#countShadowDenials(decision);
 
     const spent = isCounted(decision) ? units : 0;
-    this.#trafficOf(policy).allow(key, hashOf(key), spent, 1);
+    this.#addUse(policy, key, spent, 1);
   }
 
   /** Adds the units that a check from Envoy has spent, but no request: that was denied, or is already counted. */
   addSpentUnits(decision: Decision, units: number): void {
     const { policy, key } = decision;
-    if (isCounted(decision) && units > 0) this.#trafficOf(policy).allow(key, hashOf(key), units, 0);
+    if (isCounted(decision) && units > 0) this.#addUse(policy, key, units, 0);
   }
 
   // Counting other events
@@ -178,8 +180,13 @@ export class RequestCounters {
     for (const part of decision.parts ?? [decision]) {
       if (!part?.shadow) continue;
       this.count("shadow_denied", part.policy);
-      this.#trafficOf(part.policy).wouldDeny(part.key);
+      this.#trafficOf(part.policy).wouldDeny(this.hashKey(part.policy, part.key));
     }
+  }
+
+  #addUse(policy: string, storedKey: string, units: number, requests: number): void {
+    const key = this.hashKey(policy, storedKey);
+    this.#trafficOf(policy).allow(key, hashOf(key), units, requests);
   }
 
   #trafficOf(policy: string): Traffic {

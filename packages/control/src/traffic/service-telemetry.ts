@@ -76,7 +76,8 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
   }
 
   onThreshold(crossing: Crossing): void {
-    this.#listeners.logger?.info(crossing, "a key has reached a threshold");
+    const key = this.hashKey(crossing.policy, crossing.key);
+    this.#listeners.logger?.info({ ...crossing, key }, "a key has reached a threshold");
   }
 
   // The hooks about gossip

@@ -2,7 +2,7 @@
 // request, runs a call of calls/calls.ts, and encodes the result. It never decides anything itself.
 
 import type { FieldProblem } from "tidegate/internal/options";
-import type { KeyForm, ProposedPolicy } from "tidegate-control";
+import type { ProposedPolicy } from "tidegate-control";
 import type { Entries, SectionOf } from "tidegate-schema";
 import type { Access } from "../access/access.ts";
 import type { CallParts } from "../calls/calls.ts";
@@ -17,6 +17,7 @@ import type { Readiness } from "../node/readiness.ts";
 import type { ServiceNode } from "../node/service-node.ts";
 import type { Infrastructure } from "../telemetry/infrastructure.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
+import type { FrontendKeyForm } from "./key-forms.ts";
 
 /** The settings that every frontend gets, besides its own. */
 export type CommonSettings = ListenSettings & LimiterSettings;
@@ -38,8 +39,8 @@ export interface Frontend<
    */
   validatePolicy?(policy: ProposedPolicy, settings: Settings, running: Settings): FieldProblem[];
 
-  /** If the frontend builds keys itself, returns their shapes. They reveal an override that can never match. */
-  keyForms?(settings: Settings): KeyForm[];
+  /** If the frontend builds keys itself, returns their shapes. They reveal credentials, and useless overrides. */
+  keyForms?(settings: Settings): FrontendKeyForm[];
 
   /** Returns lines by their label, for the banner and `tidegate config check`. Only the banner has the `address`. */
   describe?(settings: Settings, address?: string): Readonly<Record<string, readonly string[]>>;

@@ -3,11 +3,18 @@
 
 import type { PolicyOptions } from "tidegate";
 import { type FieldProblem, invalid } from "tidegate/internal/options";
-import { findMisfit, type KeyForm, type PolicyRules, type ProposedPolicy } from "tidegate-control";
+import {
+  findMisfit,
+  type KeyForm,
+  type KeyHasher,
+  type PolicyRules,
+  type ProposedPolicy,
+} from "tidegate-control";
 import type { SectionOf } from "tidegate-schema";
 import type { Feature, Loading } from "../config/loading.ts";
 import { coordinationOf } from "../node/store/store-settings.ts";
 import { adminFrontend } from "./admin/admin-frontend.ts";
+import { createKeyHasher } from "./credential-keys.ts";
 import { envoyFrontend } from "./envoy/envoy-frontend.ts";
 import { forwardAuthFrontend } from "./forward-auth/forward-auth-frontend.ts";
 import type { CommonSettings, Frontend } from "./frontend.ts";
@@ -64,12 +71,21 @@ export const FRONTEND_FEATURES: readonly Feature<FrontendSettings>[] = [
  */
 export function createPolicyRules(settings: FrontendSettings, running = settings): PolicyRules {
   const forms = FRONTEND_LIST.flatMap((frontend) => frontend.keyForms?.(settings) ?? []);
+  const keyForms = Map.groupBy(forms, ({ policy }) => policy);
+
+  const hashers = new Map<string, KeyHasher>();
+  for (const [policy, formsOfPolicy] of keyForms) {
+    const hasher = createKeyHasher(formsOfPolicy.map(({ layout = [] }) => layout));
+    if (hasher !== undefined) hashers.set(policy, hasher);
+  }
+
   return {
     validate(policy) {
       const [problem] = findProblems(policy, settings, running);
       if (problem !== undefined) throw invalid(problem);
     },
-    keyForms: Map.groupBy(forms, ({ policy }) => policy),
+    keyForms,
+    hashers,
   };
 }
 

@@ -3,7 +3,13 @@
 
 import { countedKey, MAX_KEY_LENGTH } from "tidegate/internal/options";
 import type { KeyForm } from "tidegate-control";
+import { escapeHash, isCredentialName, type KeyLayout } from "./credential-keys.ts";
 import { canBuildKey, canOverrideMatch, type KeyPart } from "./key-parts.ts";
+
+/** A key form that also tells where its keys have credentials, if they may have any. */
+export interface FrontendKeyForm extends KeyForm {
+  readonly layout?: KeyLayout | undefined;
+}
 
 const EXAMPLES: Readonly<Record<string, string>> = {
   ip: "192.0.2.1",
@@ -18,7 +24,7 @@ export function escapePart(text: string): string {
 
 /** Joins escaped parts with "|". A key that the limiter would reject as too long becomes its hash. */
 export function joinParts(parts: readonly string[]): string {
-  const key = parts.length === 1 ? parts[0]! : parts.join("|");
+  const key = parts.length === 1 ? escapeHash(parts[0]!) : parts.map(escapeHash).join("|");
   return key.length > MAX_KEY_LENGTH ? countedKey(key) : key;
 }
 
@@ -32,7 +38,11 @@ export function singleForm(source: string, policy: string, only: string): KeyFor
 }
 
 /** The form of keys that are joined from these parts. */
-export function joinedForm(source: string, policy: string, parts: readonly KeyPart[]): KeyForm {
+export function joinedForm(
+  source: string,
+  policy: string,
+  parts: readonly KeyPart[],
+): FrontendKeyForm {
   const names = parts.map((part) => part.replace("header:", "").toUpperCase());
   const example = parts.map((part) => EXAMPLES[part] ?? "value").join("|");
   const pattern = parts.at(-1) === "ip" ? "*|IP" : `${names[0]}|*`;
@@ -42,5 +52,6 @@ export function joinedForm(source: string, policy: string, parts: readonly KeyPa
     description: `${source}, whose keys are ${names.join("|")}, as in "${example}"${remedy}`,
     fits: (key, isOverride) =>
       isOverride ? canOverrideMatch(parts, key) : canBuildKey(parts, key),
+    layout: parts.map((part) => isCredentialName(part.replace("header:", ""))),
   };
 }

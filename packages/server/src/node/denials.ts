@@ -26,7 +26,7 @@ export function openDenials(
     plan?: CheckRequest["plan"],
   ): DeniedRequest => ({
     ...decision,
-    key: countedKey(decision.key),
+    key: countedKey(control.policies.hashKey(decision.policy, decision.key)),
     cost,
     plan,
     at: timers.timestamp(),

@@ -7,9 +7,11 @@
 // 3. Once the node has both the link and the counts, it catches up with the log of changes.
 
 import type { CheckRequest, Decision } from "tidegate";
+import { contextOf } from "tidegate/internal/service";
 import type { Cluster, PolicyRules, Recorder } from "tidegate-control";
 import type { Logger, Timers } from "tidegate-control/base";
 import type { ClaimLog } from "tidegate-envoy-quota";
+import { PlainKeys } from "../calls/plain-keys.ts";
 import { type Control, openControl } from "./changes/control.ts";
 import { Member, type NodeParts, type NodeReport } from "./cluster/member.ts";
 import type { SavedCounts } from "./counts/saved-counts.ts";
@@ -25,6 +27,8 @@ export interface ServiceNode extends WatchedLimiter {
   /** The configuration that the node has started with. */
   readonly configuration: NodeSettings & HistorySettings;
   readonly control: Control;
+  /** Prepare each request with it, before the request goes to the limiter. */
+  readonly plainKeys: PlainKeys;
   readonly timers: Timers;
   readonly logger: Logger;
   /** True for `tidegate dashboard`, which checks no requests. */
@@ -120,6 +124,7 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
 
   return {
     ...parts,
+    plainKeys: hashCredentials(parts),
     get hasLostCounts() {
       return hasLostCounts;
     },
@@ -148,6 +153,14 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
       hasLostCounts = !(await closeLimiterAndData());
     },
   };
+}
+
+/** Makes the limiter store, and the telemetry record, hashes in place of credentials. */
+function hashCredentials({ limiter, control: { policies }, telemetry }: NodeParts): PlainKeys {
+  const plainKeys = new PlainKeys(limiter, policies);
+  contextOf(limiter).storedKey = plainKeys.choose;
+  telemetry.hashKey = (policy, key) => policies.hashKey(policy, key);
+  return plainKeys;
 }
 
 /** A node must get no requests before it has the blocks and overrides of the others. */

@@ -40,7 +40,7 @@ export function findDirectCheck(
   return {
     store,
     policy: context.withTimeout?.(policy) ?? policy,
-    key,
+    key: context.storedKey?.(entry.name, key) ?? key,
     cost,
     maxQueueMs: hints?.maxQueueMs,
   };

@@ -10,11 +10,13 @@ export { resolveGrant } from "../calls/grants.ts";
 export { resetInStore, validateReset } from "../calls/key-reset.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { resolve } from "../calls/requests/resolve-request.ts";
-export { rememberedChoice } from "../calls/usage/usage.ts";
+export type { CounterReading } from "../calls/usage/read-key.ts";
+export { readStoredKey, rememberedChoice } from "../calls/usage/usage.ts";
 export { awaitPermit } from "../calls/waiting/permit-wait.ts";
 export { holdsNothing } from "../decisions/holdings.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
 export { findRaised, type Grant } from "../policy/grants/granted-window.ts";
+export type { KeyAlias } from "../policy/overrides/override-table.ts";
 
 // The answer to a denied request, so that it is the same as that of a middleware.
 

@@ -33,6 +33,8 @@ export class ActivePolicy implements OverrideScope {
   /** @param scope its policy already has the overrides of the file. */
   static *create(scope: OverrideScope, nowMs: () => number): Steps<ActivePolicy> {
     const active = new ActivePolicy(scope, nowMs);
+    const hasher = scope.rules.hashers?.get(active.name);
+    if (hasher !== undefined) scope.policy.compiled.overrides.alias = hasher.alias;
     yield* active.#updateChangedKeys();
     yield* active.update(keysOverriddenInCode(scope.file));
 
@@ -98,6 +100,8 @@ export class ActivePolicy implements OverrideScope {
   /** Whether the policy needs no new build under new rules. With a problem it does: a rejected change may fit now. */
   *canStayUnder(rules: PolicyRules): Steps<boolean> {
     if (!this.problems.isEmpty) return false;
+    const hasherIdIn = ({ hashers }: PolicyRules) => hashers?.get(this.name)?.id;
+    if (hasherIdIn(rules) !== hasherIdIn(this.#rules)) return false;
     try {
       yield* this.policy.checkFrontends(rules, this.file);
       return true;

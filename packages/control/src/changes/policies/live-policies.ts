@@ -22,7 +22,7 @@ import {
   type PolicySource,
   type PublishedPolicy,
 } from "../file-policies.ts";
-import type { KeyForm, PolicyRules } from "../policy-rules.ts";
+import type { KeyForm, KeyHasher, PolicyRules } from "../policy-rules.ts";
 import type { Problems } from "../problems.ts";
 import { findKeyChanges, fitsPolicy } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -103,6 +103,21 @@ export class LivePolicies {
   /** Returns the keys that forward auth and Envoy build for a policy. */
   keyFormsOf(policy: string): readonly KeyForm[] {
     return this.#updater.rules.keyForms.get(policy) ?? [];
+  }
+
+  /** Undefined unless the policy is counted by a credential. */
+  hasherOf(policy: string): KeyHasher | undefined {
+    return this.#updater.rules.hashers?.get(policy);
+  }
+
+  /** Returns the form in which a key is stored and shown. */
+  hashKey(policy: string, key: string): string {
+    return this.hasherOf(policy)?.ofKey(key) ?? key;
+  }
+
+  /** The same for the key of an override, which may be a pattern. */
+  hashOverrideKey(policy: string, key: string): string {
+    return this.hasherOf(policy)?.ofOverride(key) ?? key;
   }
 
   /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */

@@ -8,6 +8,7 @@
 import { validateName } from "tidegate/internal/options";
 import { groupBy, messageOf } from "tidegate/internal/platform";
 import { atOnce, type Steps } from "../../base/slices.ts";
+import { applyGrants, type GrantOptions } from "../apply-grants.ts";
 import type { ChangeTarget, ChangeValue } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
 import type { OverrideDefinition } from "../definitions.ts";
@@ -30,7 +31,7 @@ import { type CompilerOptions, compilerFor } from "./policy-compiler.ts";
 import type { PolicySet, PolicyTable } from "./policy-table.ts";
 import { planReload } from "./reload-plan.ts";
 
-export interface PolicyUpdaterOptions extends CompilerOptions {
+export interface PolicyUpdaterOptions extends CompilerOptions, GrantOptions {
   readonly configuration: PolicySet & CompilerOptions["configuration"];
   /** An application ignores the changes of policies that its code does not have. */
   readonly isApplication?: boolean;
@@ -111,6 +112,13 @@ export class PolicyUpdater {
       defaultPolicy: configuration.defaultPolicy,
       defaultCoordination,
     });
+
+    // The plan has used the keys of the log as they were hashed so far. If that changes, it must be made again.
+    const rehashed = this.#options.log.setHashers(rules.hashers);
+    if (rehashed.length > 0) {
+      applyGrants(this.#options, rehashed);
+      return yield* this.reload(policies, rules);
+    }
 
     this.#rules = rules;
     for (const build of builds) {

@@ -60,7 +60,7 @@ function* planPolicy(
   const { policies, rules, current } = reload;
   const oldBuild = current.get(name);
   const options = Object.hasOwn(policies, name) ? policies[name] : undefined;
-  const { definition, isChanged } = yield* indexAndCompare(name, options, oldBuild?.file);
+  const { definition, isChanged } = yield* indexAndCompare(name, options, oldBuild?.file, rules);
 
   if (!isChanged && oldBuild?.policy !== undefined) {
     const canStay = yield* oldBuild.canStayUnder(rules);
@@ -88,6 +88,7 @@ function* indexAndCompare(
   name: string,
   options: PolicyOptions | undefined,
   old: FilePolicy | undefined,
+  { hashers }: PolicyRules,
 ): Steps<{ definition: FilePolicy | undefined; isChanged: boolean }> {
   const wasPublished = old?.published !== undefined;
   if (options === undefined) {
@@ -95,6 +96,6 @@ function* indexAndCompare(
     return { definition: undefined, isChanged: old !== undefined };
   }
 
-  const definition = yield* indexPolicy(name, options);
+  const definition = yield* indexPolicy(name, options, hashers?.get(name));
   return { definition, isChanged: wasPublished || definition.digest !== old?.digest };
 }

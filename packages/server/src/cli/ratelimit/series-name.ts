@@ -3,6 +3,7 @@
 // That service joins the domain and the entries with dots, such as "edge.path_/login.user". The labels are the first
 // three segments of that name, even if a dot was inside an entry.
 
+import { hashCredential, isCredentialName } from "../../frontends/credential-keys.ts";
 import { toBytes } from "../../frontends/envoy/descriptor-key.ts";
 import type { DescriptorRule } from "../../frontends/envoy/envoy-settings.ts";
 import type { DescriptorEntry } from "../../frontends/envoy/read-request.ts";
@@ -29,11 +30,16 @@ export function buildName(
     const { value: ruleValue = "", shared, original } = rules[index] ?? {};
     const showsSentValue =
       kind === "detailed" && !shared && (wantsAllValues || original?.showsValue);
-    const value = showsSentValue ? sentValue : toBytes(ruleValue);
+    const value = showsSentValue ? hideCredential(key, sentValue, ruleValue) : toBytes(ruleValue);
     return value === "" ? key : `${key}_${value}`;
   });
 
   return normalizeName([domain, ...segments].join("."));
+}
+
+/** A value that its rule names exactly is in the plain name too. */
+function hideCredential(key: string, sentValue: string, ruleValue: string): string {
+  return isCredentialName(key) && sentValue !== ruleValue ? hashCredential(sentValue) : sentValue;
 }
 
 /**

@@ -82,14 +82,14 @@ async function removeBlockingOverride(
   { policy, revision }: Explanation,
 ): Promise<ChangeEntry> {
   requirePermission(needing("admin", call), policy);
-  if (overrideKey !== key) {
+  if (overrideKey !== call.node.control.policies.hashOverrideKey(policy, key)) {
     const detail = `This key is blocked as ${show(overrideKey)}; pass that to end the block.`;
     throw new ProblemError("conflict", detail);
   }
 
   // Nothing but a block is removed, so the caller need not pass a revision.
   const by = { ...call.by, revision: call.by.revision ?? revision };
-  return recordRemoval({ ...call, by }, { kind: "override", policy, key });
+  return recordRemoval({ ...call, by }, { kind: "override", policy, key: overrideKey });
 }
 
 function endStoredBlock(call: EditCall, key: string, state: Explanation): Promise<ChangeEntry> {
@@ -128,8 +128,9 @@ async function recordAndRun(
   fields: Omit<Edit, "policy" | "value">,
 ): Promise<ChangeEntry> {
   const action = { ...fields, policy: call.pathParameter, key, value: null };
-  // The log gets the hash of a long key, and the limiter the key itself.
-  const recorded = await recordEdit(call, () => ({ ...action, key: countedKey(key) }));
+  // The log gets the hash of a long key or a credential, and the limiter the key itself.
+  const loggedKey = countedKey(call.node.control.policies.hashKey(action.policy, key));
+  const recorded = await recordEdit(call, () => ({ ...action, key: loggedKey }));
 
   await runAction(call.node.limiter, action).catch(() => {
     const detail = `The ${action.kind} is recorded, but the store did not confirm it; try again.`;

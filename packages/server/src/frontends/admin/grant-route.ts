@@ -26,6 +26,7 @@ type GrantFields = Omit<GrantOptions, "id"> & { readonly key: string; readonly i
 export async function addGrant(call: EditCall, fields: GrantFields): Promise<ChangeEntry> {
   const { key, id = drawBytes(RANDOM_ID_BYTES).toString("hex"), ...options } = fields;
   const { name: policy } = findPolicy(call, call.pathParameter);
+  await call.node.plainKeys.prepare([{ policy, key }]);
   const lastPlanOrLimits = await rememberedChoice(call.node.limiter, { policy, key });
   const lastRequest: LastRequest = { policy, key, ...lastPlanOrLimits };
 
@@ -45,7 +46,8 @@ async function recordGrant(
 ): Promise<ChangeEntry> {
   const { changes, policies } = call.node.control;
   const { policy, key } = lastRequest;
-  const target = { kind: "grant", policy, key: countedKey(key), grantId: options.id } as const;
+  const loggedKey = countedKey(policies.hashKey(policy, key));
+  const target = { kind: "grant", policy, key: loggedKey, grantId: options.id } as const;
 
   await changes.update((log) => {
     const existing = log.latest(target);

@@ -42,7 +42,8 @@ export async function loadHistory(
   const isShown = (name: string) => (policy ? name === policy : caller.may("read", name));
   // Loaded on demand, so that the service starts sooner.
   const { readHistory } = await import("../../node/reports/history.ts");
-  return readHistory(node, { ...filter, isShown });
+  const key = policy && filter.key ? node.control.policies.hashKey(policy, filter.key) : filter.key;
+  return readHistory(node, { ...filter, key, isShown });
 }
 
 /** @param defaultSpanMs the length of a range without `from`. */

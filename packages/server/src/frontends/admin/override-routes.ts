@@ -49,9 +49,9 @@ async function findOverrides(
   const candidates =
     key === undefined
       ? overridesAt(policy, sharedNowMs(call))
-      : [policy.overrides.get(key)].filter((override) => override !== undefined);
+      : [policy.overrides.get(hashKey(call, key))].filter((override) => override !== undefined);
   const { items, total, hasMore } = await inSlices(
-    pageOfOverrides(candidates, { search, after, limit }),
+    pageOfOverrides(candidates, { search, hashedSearch: hashKey(call, search), after, limit }),
     timers,
   );
   const overrides = await inSlices(
@@ -67,16 +67,17 @@ export function setOverride(
 ): Promise<ChangeEntry> {
   const policy = call.pathParameter;
   requirePermission(call, policy);
+  const key = hashKey(call, fields.key);
 
   // The callback runs when this node has caught up with the others, one of which may have just added the policy.
   return recordOrSuggestFile(call, () => {
     const { definition, overrides } = findPolicy(call, policy);
-    const override = readOverride(definition, fields, sharedNowMs(call));
+    const override = readOverride(definition, { ...fields, key }, sharedNowMs(call));
     // pin() names each limit after the policy's limit that it replaces, so that a later edit cannot redirect it.
     const pinned = overrides.pin(override);
     // The log keeps the key apart from the definition.
     const value = defineOverride(pinned);
-    return { kind: isPlanOnly(value) ? "plan" : "override", policy, key: fields.key, value };
+    return { kind: isPlanOnly(value) ? "plan" : "override", policy, key, value };
   });
 }
 
@@ -86,7 +87,11 @@ export function removeOverride(
 ): Promise<ChangeEntry> {
   const policy = call.pathParameter;
   requirePermission(call, policy);
-  return recordRemoval(call, { kind: plan ? "plan" : "override", policy, key });
+  return recordRemoval(call, { kind: plan ? "plan" : "override", policy, key: hashKey(call, key) });
+}
+
+function hashKey({ node, pathParameter: policy }: AdminCall, key: string): string {
+  return node.control.policies.hashOverrideKey(policy, key);
 }
 
 /** Sets and removes many overrides in one batch. */

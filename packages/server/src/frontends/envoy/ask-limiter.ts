@@ -13,16 +13,18 @@ import type { CheckRequest, Decision, Limiter } from "tidegate";
 import { chargeAfterwards, countCheckSteps, peekBeforeCharge } from "tidegate/internal/service";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
-/** The limiter call for one descriptor. Only this file writes its mutable fields. */
+/** The limiter call for one descriptor. Only this file writes its mutable fields, and LateCosts its `kind`. */
 export interface DescriptorCall {
   /**
    * A "charge" is a cost that may have been spent already, such as the tokens of a finished response. It is taken even
    * if it exceeds the limit. Otherwise a key with 10 units left could spend 100 again and again.
    */
-  readonly kind: "check" | "peek" | "charge" | "refund";
+  kind: "check" | "peek" | "charge" | "refund";
   readonly request: CheckRequest & { readonly policy: string };
   /** The cost that Envoy has sent. */
   readonly hits: number;
+  /** Whether that is not the default of 1, which surely comes before the response. */
+  readonly namesCost: boolean;
   /** Stays undefined after a failed refund, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;

@@ -98,7 +98,8 @@ function buildCall(
   domain: IndexedDomain,
   { policy, key, plan, unit, alternative }: Target,
 ): DescriptorCall {
-  const kind = kindOf(descriptor, request, domain);
+  const namesCost = descriptor.cost !== undefined || request.cost > 1;
+  const kind = kindOf(descriptor, domain, namesCost);
   // `hits` is the number that Envoy has sent, and `cost` is what the limiter is asked for.
   const hits = descriptor.cost ?? request.cost;
   // A peek tests whether one more unit is left.
@@ -109,6 +110,7 @@ function buildCall(
     kind,
     request: { policy, key, cost, plan },
     hits,
+    namesCost,
     decision: undefined,
     isDenied: false,
     alternative: alternative ? "open" : undefined,
@@ -117,15 +119,12 @@ function buildCall(
 
 function kindOf(
   descriptor: Descriptor,
-  request: RateLimitRequest,
   domain: IndexedDomain,
+  namesCost: boolean,
 ): DescriptorCall["kind"] {
   if (descriptor.isRefund) return "refund";
   if (descriptor.cost === 0) return "peek";
-
-  // Any explicit cost may be one that Envoy reports after the response. Only the default of 1 surely comes before it.
-  const hasExplicitCost = descriptor.cost !== undefined || request.cost > 1;
-  return domain.chargeDenied && hasExplicitCost ? "charge" : "check";
+  return domain.chargeDenied && namesCost ? "charge" : "check";
 }
 
 /** Drops the calls to policies that a matched rule `replaces`. A limit override is never replaced. */

@@ -101,7 +101,8 @@ const domain = section(
       description: "`false`: responses have neither `RateLimit` nor `RateLimit-Policy`",
     }),
     chargeDenied: optional(looseFlag, {
-      description: "`true`: a denied request still takes each cost that Envoy names, in full",
+      description: "whether a denied request still takes each cost that Envoy names, in full",
+      otherwise: "only after a cost of 0 for the same key",
     }),
   },
   DOMAIN_EXAMPLE,

@@ -19,6 +19,7 @@ import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { buildCalls } from "./descriptor-calls.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
+import { LateCosts } from "./late-costs.ts";
 import { selectPermittedCalls } from "./permitted-calls.ts";
 import { createRateLimitMethod, METHOD } from "./rate-limit-method.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
@@ -78,6 +79,7 @@ export class RateLimitService implements GrpcService {
   readonly #misses: Misses;
   /** Has the options of askLimiter(), each with a timeout for the store that fits into a timeout of Envoy. */
   readonly #timeouts: StoreTimeouts;
+  readonly #lateCosts = new LateCosts();
   #domains: ReadonlyMap<string, IndexedDomain>;
 
   constructor(context: FrontendContext, envoy: EnvoySection, options: RateLimitServiceOptions) {
@@ -117,6 +119,7 @@ export class RateLimitService implements GrpcService {
     const calls = buildCalls(request, domain, this.#misses, limiter);
     const permitted = selectPermittedCalls(access, caller, calls, this.#misses);
     requireFewEnough(permitted);
+    if (domain.chargeDenied === undefined) this.#lateCosts.markCharges(permitted);
 
     const finish = this.#extension?.prepare(message);
     const buildResponse = () => {
@@ -126,12 +129,21 @@ export class RateLimitService implements GrpcService {
     if (permitted.length === 0) return buildResponse();
 
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.headers);
-    const timedOptions = this.#timeouts.optionsFor(permitted, rpc.timeoutMs);
-    // askLimiter() writes each decision into its call.
-    return andThen(askLimiter(permitted, timedOptions), () => {
+    return andThen(this.#decide(permitted, rpc.timeoutMs), () => {
       endSpan?.(STATUS.ok, decisionForSpan(permitted));
       return buildResponse();
     });
+  }
+
+  /** Writes each decision into its call. */
+  #decide(calls: readonly DescriptorCall[], envoyTimeoutMs: number): NowOrLater<void> {
+    const { plainKeys } = this.#context;
+    const isPrepared = !calls.some(({ request }) => plainKeys.isDue(request));
+    const options = this.#timeouts.optionsFor(calls, envoyTimeoutMs, isPrepared ? 0 : 1);
+    if (isPrepared) return askLimiter(calls, options);
+
+    const requests = calls.map(({ request }) => request);
+    return andThen(plainKeys.prepare(requests, options.limiter), () => askLimiter(calls, options));
   }
 
   #respondToUnknownDomain({ domain, descriptors }: RateLimitRequest): Buffer {

@@ -2,7 +2,14 @@
 
 import type { CheckRequest, Cost, Decision, ResetOptions } from "tidegate";
 import { requestError } from "tidegate/internal/options";
-import { CALLS, type CallParts, CHECK_NOW, runCall, type ServiceCall } from "../../calls/calls.ts";
+import {
+  CALLS,
+  type CallParts,
+  CHECK_NOW,
+  runCall,
+  runCallNow,
+  type ServiceCall,
+} from "../../calls/calls.ts";
 import type { CallInput } from "../../calls/requests.ts";
 import { Arguments } from "./arguments.ts";
 import type { RespCommand } from "./command.ts";
@@ -23,7 +30,7 @@ export function createLimiterCommands(context: CallParts): Record<string, RespCo
   /** @param fastPath is tried first, because it needs no promise. */
   function command<Input extends CallInput>(
     { usage, parse }: Syntax<Input>,
-    call: ServiceCall<Input, Promise<Decision> | Promise<void>>,
+    call: ServiceCall<Input, Promise<unknown>>,
     fastPath?: ServiceCall<Input, Decision | undefined>,
   ): RespCommand {
     return (argv, client) => {
@@ -31,10 +38,10 @@ export function createLimiterCommands(context: CallParts): Record<string, RespCo
       if (input === undefined) return failure(`ERR usage: ${argv[0]} ${usage}`);
 
       const caller = client.identify();
-      const decision = fastPath ? runCall(context, caller, fastPath, input) : undefined;
+      const decision = fastPath ? runCallNow(context, caller, fastPath, input) : undefined;
       if (decision !== undefined) return encodeDecision(decision);
       return runCall(context, caller, call, input).then((result) =>
-        result ? encodeDecision(result) : OK,
+        result === undefined ? OK : encodeDecision(result as Decision),
       );
     };
   }

@@ -25,7 +25,7 @@ interface Rate {
 
 /** @param policy the policy that all calls count under. Without it, the command is off. */
 export function createThrottleCommand(
-  { limiter, access }: CallParts,
+  { limiter, access, plainKeys }: CallParts,
   policy: string | undefined,
 ): RespCommand {
   if (policy === undefined) {
@@ -59,9 +59,12 @@ export function createThrottleCommand(
       limits: limitsOf(Number(maxBurst) + 1, count, seconds),
     };
     const reply = (decision: Decision) => encodeReply(decision, count / seconds);
+    const run = () => call.run(limiter, request, caller).then(reply);
+    if (plainKeys.isDue(request)) return plainKeys.prepare([request])!.then(run);
+
     // A check that memory can decide needs no promise.
     const decision = isRefund ? undefined : CHECK_NOW.run(limiter, request, caller);
-    return decision ? reply(decision) : call.run(limiter, request, caller).then(reply);
+    return decision ? reply(decision) : run();
   };
 }
 

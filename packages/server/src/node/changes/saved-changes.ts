@@ -6,7 +6,7 @@
 
 import { crc32 } from "node:zlib";
 import { messageOf } from "tidegate/internal/platform";
-import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange } from "tidegate-control";
+import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange, toJson } from "tidegate-control";
 import { type Database, remedyFor, type Statement, setMeta } from "../database/database.ts";
 
 const FORMAT = 2;
@@ -199,7 +199,7 @@ function emptyRangeAfter(id: number): RowRange {
 function* toPages(changes: readonly Change[]): Generator<string> {
   let page = "";
   for (const change of changes) {
-    page += `${JSON.stringify(change)}\n`;
+    page += `${toJson(change)}\n`;
     if (page.length >= PAGE_BYTES) {
       yield page;
       page = "";

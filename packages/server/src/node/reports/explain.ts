@@ -33,6 +33,7 @@ export async function explain(
   query: ExplainQuery,
   history?: History,
 ): Promise<Explanation> {
+  await node.plainKeys.prepare([query]);
   const request = await completeRequest(node, query, history);
   const { policy, cost } = request;
   const { policies } = node.control;
@@ -62,6 +63,7 @@ export async function explain(
   // The API leaves out flags that are false.
   const explanation: Explanation = {
     ...request,
+    key: policies.hashOverrideKey(policy, request.key),
     code: showCode(policies, policy),
     plan: override?.blocked ? findPlanUnderBlock(node, request) : decision.plan,
     ...describePast(history, override?.blocked ? [] : limits.applied),
@@ -92,8 +94,9 @@ export async function explain(
  */
 function findPlanUnderBlock(
   { control, sharedClock }: ServiceNode,
-  { policy, key, plan }: PolicyRequest,
+  { policy, key: givenKey, plan }: PolicyRequest,
 ): string | undefined {
+  const key = control.policies.hashOverrideKey(policy, givenKey);
   const nowMs = sharedClock.nowMs();
   const change = control.changes.log.inForce({ kind: "plan", policy, key }, nowMs);
   const changed = change ? overrideSetBy(change) : undefined;

@@ -77,7 +77,11 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
   const { events: nodeEvents, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
   const events = sortedWithin(range, [...nodeEvents, ...changes]);
 
-  const traffic = await inSlices(showSteps(steps, starts.map(toIso), query, recorder), timers);
+  const hashKey = (policy: string, key: string) => node.control.policies.hashKey(policy, key);
+  const traffic = await inSlices(
+    showSteps(steps, starts.map(toIso), query, recorder, hashKey),
+    timers,
+  );
   const gaps = new Set([...stored.gaps, ...describeGaps(steps, changes, silent)]);
   return { ...frame, ...traffic, firstStartAt: findFirstStart(spans), events, gaps: [...gaps] };
 }

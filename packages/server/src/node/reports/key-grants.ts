@@ -20,7 +20,7 @@ export function listGrants(
 
   const grants = [...entries.grants.of(policy, key)].flatMap(([grantId, grant]) => {
     const change = log.inForce(
-      { kind: "grant", policy, key: countedKey(key), grantId },
+      { kind: "grant", policy, key: countedKey(log.hashKey(policy, key)), grantId },
       nowUs / 1_000,
     );
     if (change === undefined) return [];

@@ -30,14 +30,21 @@ export function* overridesAt({ overrides }: LivePolicy, nowMs: number): Generato
 /** Sorted by key. The search finds a part of a key or of a plan's name, or else the words "blocked" and "unlimited". */
 export function pageOfOverrides(
   all: Iterable<OverrideOptions>,
-  { search, after, limit }: Search<string>,
+  { search, hashedSearch, after, limit }: Search<string> & { readonly hashedSearch?: string },
 ): Steps<Page<OverrideOptions>> {
   const searchesEffect = /^(blocked|unlimited)$/i.test(search);
   const searchedFieldsOf = (override: OverrideOptions) =>
-    searchesEffect ? [effectOf(override)] : [override.key, override.plan];
+    searchesEffect
+      ? [effectOf(override)]
+      : [asSearched(override.key, search, hashedSearch), override.plan];
 
   const cursor = after === undefined ? undefined : { key: after };
   return findPage(all, searchedFieldsOf, compareKeys, { search, after: cursor, limit });
+}
+
+/** A search for a credential finds the keys that have its hash. */
+function asSearched(key: string | undefined, search: string, hashedSearch = search) {
+  return hashedSearch !== search && key?.includes(hashedSearch) ? search : key;
 }
 
 function effectOf({ blocked, unlimited }: OverrideOptions): string | undefined {
@@ -56,9 +63,11 @@ export function pageOfChanges(
   isShown: (change: Change) => boolean,
   search: Search<Change>,
 ): Steps<Page<Change>> {
+  const keyOf = ({ policy, key }: Change) =>
+    asSearched(key, search.search, log.hashKey(policy, search.search));
   const searchedFieldsOf = (change: Change) =>
     isShown(change)
-      ? [change.policy, change.key, change.author, change.caller, change.reason, change.summary]
+      ? [change.policy, keyOf(change), change.author, change.caller, change.reason, change.summary]
       : [];
   const order = (a: Change, b: Change) => (a === b ? 0 : inOrder(b, a));
   return findPage(log.changes.toReversed(), searchedFieldsOf, order, search);

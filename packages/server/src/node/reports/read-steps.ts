@@ -3,7 +3,11 @@
 
 import {
   addSteps,
+  addTallies,
+  emptyTally,
+  type LivePolicies,
   type PeerAnswers,
+  type PolicyTally,
   type Recorder,
   type Step,
   type StepPage,
@@ -11,13 +15,14 @@ import {
 } from "tidegate-control";
 import { inSlices, type Timers } from "tidegate-control/base";
 import type { ServiceNode } from "../service-node.ts";
+import { HASHED_KEY } from "./search-keys.ts";
 
 /** Steps in one call to Redis or to a peer. */
 const PAGE_STEPS = 24;
 
 /** Returns a step for each start, with the policies that are shown, and sentences about missing data. */
 export async function readSteps(
-  { peerSteps, timers }: ServiceNode,
+  { control, peerSteps, timers }: ServiceNode,
   recorder: Recorder,
   { stepMs, starts }: StepPage,
   isShown: (policy: string) => boolean,
@@ -46,7 +51,12 @@ export async function readSteps(
       if (stepsOfPeer === undefined) silentPeers.add(name);
     }
 
-    steps.push(...(await sumPage(local.steps, peers, isShown, timers)));
+    for (const step of await sumPage(local.steps, peers, isShown, timers)) {
+      steps.push({
+        ...step,
+        tallies: step.tallies.map((tally) => hashKeys(tally, control.policies)),
+      });
+    }
   }
 
   for (const name of silentPeers) {
@@ -95,6 +105,18 @@ async function withPeerSteps(
 
 function keepPolicies(step: Step, isShown: (policy: string) => boolean): Step {
   return { ...step, tallies: step.tallies.filter(({ policy }) => isShown(policy)) };
+}
+
+/** Version 0.1 has recorded credentials as they are. They are shown as hashes, together with their later traffic. */
+function hashKeys(tally: PolicyTally, policies: LivePolicies): PolicyTally {
+  const hasher = policies.hasherOf(tally.policy);
+  if (hasher === undefined) return tally;
+
+  const keys = tally.keys.map((keyTally) =>
+    HASHED_KEY.test(keyTally.key) ? keyTally : { ...keyTally, key: hasher.ofKey(keyTally.key) },
+  );
+  const isUnchanged = keys.every(({ key }, index) => key === tally.keys[index]!.key);
+  return isUnchanged ? tally : addTallies([emptyTally(tally.policy), { ...tally, keys }]);
 }
 
 async function describeFailedWrites(recorder: Recorder): Promise<string[]> {

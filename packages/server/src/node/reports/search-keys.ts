@@ -8,7 +8,8 @@ import { showKey } from "./show-traffic.ts";
 
 const MAX_MATCHES = 20;
 const MAX_ACCOUNT_WORDS = 2;
-const HASHED_KEY = /^hash:[\da-f]{16}$/;
+/** The form of each key with `history.keys: hashed`. */
+export const HASHED_KEY = /^hash:[\da-f]{16}$/;
 const WORD_SEPARATORS = /[^\p{L}\p{N}._+-]/gu;
 
 interface Match {
@@ -17,10 +18,11 @@ interface Match {
   readonly hasWholeWords: boolean;
 }
 
-/** Finds the keys that contain all words of the search, in any case. A login has its account as a hash. */
+/** Finds the keys that contain all words of the search, in any case. Accounts and credentials are hashes. */
 export function* findMatches(
   totals: readonly PolicyTally[],
   search: string,
+  hashKey: (policy: string, key: string) => string,
 ): Steps<History["matches"]> {
   const searched = search.toLowerCase().trim().split(/\s+/);
   // The account may be the whole search, which can have spaces, or one word beside an IP address.
@@ -37,10 +39,11 @@ export function* findMatches(
 
   const matches: Match[] = [];
   for (const { policy, keys } of totals) {
+    const readingsOfPolicy = [...readings, [hashKey(policy, search.trim()).toLowerCase()]];
     for (const tally of keys) {
       yield;
       const key = tally.key.toLowerCase();
-      const words = readings.find((reading) => reading.every((word) => key.includes(word)));
+      const words = readingsOfPolicy.find((reading) => reading.every((word) => key.includes(word)));
       if (HASHED_KEY.test(key) || words === undefined) continue;
 
       const hasWholeWords = words.every((word) => spaced(key).includes(spaced(word)));

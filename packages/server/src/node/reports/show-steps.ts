@@ -30,6 +30,7 @@ export function* showSteps(
   times: readonly string[],
   { key, search }: { readonly key: string | undefined; readonly search?: string | undefined },
   recorder: Recorder,
+  hashKey: (policy: string, key: string) => string,
 ): Pausable<Pick<History, "policies" | "key" | "matches">> {
   const byStep = steps.map(({ tallies }) => new Map(tallies.map((tally) => [tally.policy, tally])));
   const policies = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
@@ -51,7 +52,7 @@ export function* showSteps(
   return {
     policies: yield* mapSteps(totals, (total) => showPolicy(total, seriesOf(total.policy), times)),
     key: keyHistory,
-    matches: search === undefined ? undefined : yield* findMatches(totals, search),
+    matches: search === undefined ? undefined : yield* findMatches(totals, search, hashKey),
   };
 }
 

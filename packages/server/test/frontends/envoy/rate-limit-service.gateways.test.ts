@@ -84,6 +84,13 @@ const MODES = [
   {
     title: "its default mode serves one request beyond the budget at most",
     tokenize: false,
+    chargeDenied: undefined,
+    firstPrompt: SMALL_PROMPT_TOKENS,
+    servedTokens: 2 * (SMALL_PROMPT_TOKENS + ANSWER_TOKENS),
+  },
+  {
+    title: "chargeDenied changes nothing in its default mode",
+    tokenize: false,
     chargeDenied: true,
     firstPrompt: SMALL_PROMPT_TOKENS,
     servedTokens: 2 * (SMALL_PROMPT_TOKENS + ANSWER_TOKENS),
@@ -106,10 +113,8 @@ const MODES = [
 
 for (const { title, tokenize, chargeDenied, firstPrompt, servedTokens } of MODES) {
   test(`agentgateway: ${title}`, async (t) => {
-    const { ask } = await serve(
-      t,
-      `chargeDenied: ${chargeDenied}, descriptors: [{ key: user, policy: api }]`,
-    );
+    const setting = chargeDenied === undefined ? "" : `chargeDenied: ${chargeDenied}, `;
+    const { ask } = await serve(t, `${setting}descriptors: [{ key: user, policy: api }]`);
     const send = (cost: number) => ask(descriptor("user=ann", { hitsAddend: { value: cost } }));
 
     let tokens = 0;
@@ -125,3 +130,14 @@ for (const { title, tokenize, chargeDenied, firstPrompt, servedTokens } of MODES
     assert.equal(tokens, servedTokens);
   });
 }
+
+test("a denied cost takes nothing from a key that has had no cost of 0", async (t) => {
+  const { ask } = await serve(t, "descriptors: [{ key: user, policy: api }]");
+  const send = (user: string, cost: number) =>
+    ask(descriptor(`user=${user}`, { hitsAddend: { value: cost } }));
+
+  await send("ann", 0);
+  assert.match(await send("bob", BUDGET_TOKENS + 1), /^OVER_LIMIT/);
+
+  assert.equal(await send("bob", 1), `OK ${BUDGET_TOKENS - 1}`);
+});

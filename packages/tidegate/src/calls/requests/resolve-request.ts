@@ -30,13 +30,14 @@ export interface Resolved {
  * @throws TidegateError INVALID_REQUEST, UNKNOWN_POLICY or LIMITER_CLOSED
  */
 export function resolve(
-  { entries, entryOf }: CallContext,
+  { entries, entryOf, storedKey }: CallContext,
   request: CheckRequest,
   earlier: readonly Resolved[] = [],
 ): Resolved {
   validateRequest(request);
   const entry = entryOf(request.policy);
-  const key = validateKey(request.key);
+  const validKey = validateKey(request.key);
+  const key = storedKey?.(entry.name, validKey) ?? validKey;
   const { cost = 1 } = request;
   validateCost(cost);
   rejectOtherFields(request);

@@ -27,6 +27,8 @@ const NO_GRANTS: ReadonlyMap<string, GrantEntry> = new Map();
 export class GrantTable {
   /** The policies that have or had a grant. Checks of the others need no lookup. Only this class adds to it. */
   readonly policies = new Set<string>();
+  /** A hook, by which the service hashes credentials. If its results change, set the grants again. */
+  hashKey: ((policy: string, key: string) => string) | undefined;
   /** By "policy:key", and then by id. */
   readonly #byKey = new LargeMap<Map<string, GrantEntry>>();
   readonly #raisedLimits = new RaisedLimits();
@@ -34,12 +36,12 @@ export class GrantTable {
   /** Returns the grants of a key by their ids, including those that have ended lately. */
   of(policy: string, key: string): ReadonlyMap<string, GrantEntry> {
     if (!this.policies.has(policy)) return NO_GRANTS;
-    return this.#byKey.get(joinPolicyAndKey(policy, key)) ?? NO_GRANTS;
+    return this.#byKey.get(this.#nameOf(policy, key)) ?? NO_GRANTS;
   }
 
   /** Adds or replaces a grant; undefined deletes it. */
   set({ policy, key, id }: GrantName, grant: Grant | undefined, nowUs: number): void {
-    const grants = getOrCreate(this.#byKey, joinPolicyAndKey(policy, key), () => new Map());
+    const grants = getOrCreate(this.#byKey, this.#nameOf(policy, key), () => new Map());
     if (grant === undefined) {
       grants.delete(id);
     } else {
@@ -65,6 +67,10 @@ export class GrantTable {
     return this.#raisedLimits.getOrCreate(limits, extraUnits, this.#byKey.size);
   }
 
+  #nameOf(policy: string, key: string): string {
+    return `${policy}:${countedKey(this.hashKey?.(policy, key) ?? key)}`;
+  }
+
   /** Deletes the long-ended grants of one key. The keys take turns. */
   #sweepNextKey(nowUs: number): void {
     const next = this.#byKey.nextInTurn();
@@ -76,10 +82,6 @@ export class GrantTable {
     }
     if (grants.size === 0) this.#byKey.delete(policyAndKey);
   }
-}
-
-function joinPolicyAndKey(policy: string, key: string): string {
-  return `${policy}:${countedKey(key)}`;
 }
 
 /** Returns the extra units by limit. For speed, it returns undefined instead of an array if no grant applies. */

@@ -20,6 +20,13 @@ import { type CompileOverride, OverrideEffects } from "./override-effects.ts";
 /** dropSomeEnded() sweeps this many keys. A call of set() adds at most one, so ended overrides cannot pile up. */
 const KEYS_PER_SWEEP = 2;
 
+/** A second spelling of each key, by which an override can name it. The service hashes credentials in this way. */
+export interface KeyAlias {
+  of(key: string): string;
+  /** Whether the key or pattern of an override has the second spelling. Such an override wins over the others. */
+  isNamedBy(pattern: string): boolean;
+}
+
 export class OverrideTable {
   /** Number of keys and patterns. Every check reads it, so it is a field for speed. Only this class writes it. */
   size = 0;
@@ -32,6 +39,8 @@ export class OverrideTable {
    * application's code cannot lift an operator's block of a wider pattern.
    */
   yields: ((pattern: string, key: string, nowUs: number) => boolean) | undefined;
+  /** A hook, which only the service adds. */
+  declare alias?: KeyAlias | undefined;
 
   /** The first entry of each chain, by the canonical notation of its key or pattern. */
   readonly #chains = new LargeMap<TableEntry>();
@@ -53,7 +62,7 @@ export class OverrideTable {
   find(key: string, nowUs: number): TableEntry | undefined {
     const applies = (match: TableEntry) =>
       currentOf(match, nowUs) !== undefined && !this.yields?.(match.options.key, key, nowUs);
-    return currentOf(this.#patterns.find(key, applies), nowUs);
+    return currentOf(this.#match(key, applies), nowUs);
   }
 
   /**
@@ -61,14 +70,14 @@ export class OverrideTable {
    * true without reading the clock or calling `yields`.
    */
   mayApplyTo(key: string, clock: { now(): number }): boolean {
-    const entry = this.#patterns.find(key);
+    const entry = this.#match(key);
     if (entry === undefined) return false;
     return entry.untilUs === Number.POSITIVE_INFINITY || this.find(key, clock.now()) !== undefined;
   }
 
   /** Whether the first override of any key, range or pattern that matches a key passes a test. */
   someMatch(key: string, test: (override: OverrideOptions) => boolean): boolean {
-    return this.#patterns.find(key, ({ options }) => test(options)) !== undefined;
+    return this.#match(key, ({ options }) => test(options)) !== undefined;
   }
 
   /**
@@ -89,6 +98,15 @@ export class OverrideTable {
       fromUs = next.untilUs;
     }
     return Number.POSITIVE_INFINITY;
+  }
+
+  #match(key: string, accepts?: (entry: TableEntry) => boolean): TableEntry | undefined {
+    const { alias } = this;
+    if (alias === undefined) return this.#patterns.find(key, accepts);
+
+    const acceptsAlias = (entry: TableEntry) =>
+      alias.isNamedBy(entry.options.key) && (accepts?.(entry) ?? true);
+    return this.#patterns.find(alias.of(key), acceptsAlias) ?? this.#patterns.find(key, accepts);
   }
 
   // Lookups for editing, by the key or pattern as it was set. Only "vip-*" gets the override of "vip-*".

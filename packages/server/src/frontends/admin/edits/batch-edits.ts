@@ -63,7 +63,9 @@ export function* diffBatch(batch: Batch, snapshot: Snapshot): Steps<BatchDiff> {
   const { edits, conflicts }: BatchDiff = { edits: [], conflicts: [] };
   const seenKeys = new Set<string>();
 
-  for (const item of readItems(set, remove)) {
+  const hashKey = (key: string) => snapshot.policies.hashOverrideKey(batch.policy, key);
+
+  for (const item of readItems(set, remove, hashKey)) {
     yield;
     const { key, path } = item;
     if (seenKeys.has(canonicalKey(key)))
@@ -80,14 +82,19 @@ export function* diffBatch(batch: Batch, snapshot: Snapshot): Steps<BatchDiff> {
   return { edits, conflicts };
 }
 
-function* readItems(set: readonly unknown[], remove: readonly string[]): Generator<Item> {
+function* readItems(
+  set: readonly unknown[],
+  remove: readonly string[],
+  hashKey: (key: string) => string,
+): Generator<Item> {
   for (const [index, entry] of set.entries()) {
     const path = ["set", index];
-    const wanted = readBody(override, entry, (inner) => [...path, ...inner]);
-    yield { list: "set", key: wanted.key, path, wanted };
+    const written = readBody(override, entry, (inner) => [...path, ...inner]);
+    const key = hashKey(written.key);
+    yield { list: "set", key, path, wanted: { ...written, key } };
   }
   for (const [index, key] of remove.entries()) {
-    yield { list: "remove", key, path: ["remove", index] };
+    yield { list: "remove", key: hashKey(key), path: ["remove", index] };
   }
 }
 

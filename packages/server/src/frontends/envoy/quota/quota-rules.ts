@@ -3,6 +3,7 @@
 
 import type { Limit, PolicyOptions } from "tidegate";
 import { effectText, writtenLimits } from "tidegate/internal/options";
+import { escapeHash } from "../../credential-keys.ts";
 import type { QuotaRule } from "../envoy-settings.ts";
 
 /** Returns the policy and the key of a bucket, by the first rule that matches its id. */
@@ -18,7 +19,7 @@ export function matchQuota(
     const hasEntries = Object.entries(rule.bucket ?? {}).every(
       ([name, value]) => id.get(name) === value,
     );
-    if (hasEntries) return { policy: rule.policy, key };
+    if (hasEntries) return { policy: rule.policy, key: escapeHash(key) };
   }
   return undefined;
 }

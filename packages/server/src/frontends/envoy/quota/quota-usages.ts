@@ -86,7 +86,7 @@ export class QuotaUsages {
     const { access, node } = this.#context;
     access.require(caller, CALLS.check.permission, match.policy);
 
-    const key = countedKey(match.key);
+    const key = countedKey(node.control.policies.hashKey(match.policy, match.key));
     node.telemetry.onQuotaReport(match.policy, key, counts);
     if (counts.denied > 0) node.telemetry.denialLog?.addQuota(match.policy, key, counts.denied);
     return this.#keys.create(match.policy, match.key);

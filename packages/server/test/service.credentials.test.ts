@@ -1,0 +1,231 @@
+// A policy that is counted by an API key stores and shows only its hash. The key and its hash reach the same count.
+
+import assert from "node:assert/strict";
+import { manualClock } from "tidegate";
+import { AS_ADMIN } from "tidegate-test-support/admin-token";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { describe, type TestContext, test } from "vitest";
+import { createConfiguration } from "../src/configuration.ts";
+import { hashCredential } from "../src/frontends/credential-keys.ts";
+import { startNode } from "./frontends/admin/support.ts";
+import { descriptor, requestOf, shouldRateLimit } from "./frontends/envoy/support.ts";
+
+const RANDOM_PART = "4eC39HqLyjWDarjtT1zdp7dc";
+const SECRET = `sk_live_${RANDOM_PART}`;
+const HASH = hashCredential(SECRET);
+
+const monthly = (limit: number) => [
+  { algorithm: "calendar-window", name: "month", limit, per: "month" },
+];
+const PROXIES = {
+  forwardAuth: { api: { policy: "api", key: "header:X-Api-Key" } },
+  envoy: {
+    domains: { edge: { overridePolicy: "sent", descriptors: [{ key: "api_key", policy: "api" }] } },
+  },
+};
+
+function configure(sections: object, policy: object = {}) {
+  return createConfiguration({
+    ports: { http: 0, grpc: 0, admin: 0 },
+    policies: {
+      api: { limits: monthly(10), plans: { pro: monthly(100), trial: monthly(3) }, ...policy },
+      sent: { limits: monthly(1), coordination: "local" },
+      users: { limits: monthly(10) },
+    },
+    ...sections,
+  } as never);
+}
+
+async function serve(context: TestContext, sections: object = PROXIES, policy = {}, ports = {}) {
+  const node = await startNode(context, await configure(sections, policy), ports);
+
+  /** Returns the units that are left after a request through forward auth, or its status if it is denied. */
+  async function visit(key = SECRET) {
+    const headers = { "x-api-key": key, "x-forwarded-for": "192.0.2.1" };
+    const answer = await node.http("GET", "/forward-auth/api", undefined, { headers });
+    if (answer.status !== 200) return answer.status;
+    return Number(/r=(\d+)/.exec(String(answer.headers.ratelimit))![1]);
+  }
+
+  async function assertSecretIsHidden() {
+    const paths = [
+      "/status",
+      "/history",
+      "/changes",
+      "/policies?format=yaml",
+      "/policies/api/overrides",
+    ];
+    const answers = await Promise.all(paths.map((path) => node.call("GET", path)));
+    const shown = JSON.stringify([answers, node.log.lines]);
+    assert.ok(shown.includes(HASH));
+    assert.ok(!shown.includes(RANDOM_PART));
+  }
+
+  const post = (path: string, fields: object) => node.call("POST", `/policies/api/${path}`, fields);
+  return { ...node, visit, post, assertSecretIsHidden };
+}
+
+test("forward auth, Envoy and an application share one count, which is shown under the hash", async (context) => {
+  const node = await serve(context, PROXIES, { thresholds: { month: ["10%"] } });
+
+  assert.equal(await node.visit(), 9);
+  const limit = { requestsPerUnit: 5, unit: "DAY" };
+  const entry = `api_key=${SECRET}`;
+  await shouldRateLimit(node.grpc.channel, requestOf(entry, descriptor(entry, { limit })));
+  const decision = await node.check(SECRET);
+
+  assert.deepEqual([decision.key, decision.remaining], [SECRET, 7]);
+  for (const key of [SECRET, HASH]) {
+    const { json } = await node.http("POST", "/v1/usage", { policy: "api", key });
+    const [usage] = (json as { usages: { key: string; limits: { used: number }[] }[] }).usages;
+    assert.deepEqual([usage!.key, usage!.limits[0]!.used], [key, 3]);
+  }
+  await node.assertSecretIsHidden();
+});
+
+test("the keys of other policies stay as they are", async (context) => {
+  const node = await serve(context);
+
+  await node.check("user:7", 1, "users");
+
+  assert.match(JSON.stringify(await node.status()), /"user:7"/);
+});
+
+test("a client that sends a hash does not reach the count behind it", async (context) => {
+  const node = await serve(context);
+
+  assert.deepEqual([await node.visit(), await node.visit(HASH), await node.visit()], [9, 9, 8]);
+});
+
+for (const [name, key] of Object.entries({ credential: SECRET, hash: HASH })) {
+  test(`an operator who has the ${name} can explain, assign, grant, block and reset`, async (context) => {
+    const node = await serve(context);
+    await node.visit();
+
+    const explanation = await node.explain({ policy: "api", key });
+    assert.deepEqual([explanation.key, explanation.limits[0]!.remaining], [HASH, 9]);
+    await node.batch({ set: [{ key, plan: "pro" }] });
+    assert.equal(await node.visit(), 98);
+    await node.post("grants", { key, units: 50 });
+    assert.equal(await node.visit(), 147);
+    await node.override({ key, blocked: true });
+    assert.equal(await node.visit(), 429);
+    await node.post("unblock", { key });
+    await node.post("reset", { key });
+    assert.equal(await node.visit(), 149);
+
+    const search = new URLSearchParams({ search: key });
+    assert.equal((await node.overrides({ search: key })).total, 1);
+    assert.equal((await node.call<{ total: number }>("GET", `/changes?${search}`)).total, 5);
+    const { matches } = await node.call<{ matches: { key: string }[] }>(
+      "GET",
+      `/history?${search}`,
+    );
+    assert.deepEqual(
+      matches.map((match) => match.key),
+      [HASH],
+    );
+    await node.assertSecretIsHidden();
+  });
+
+  test(`an override in the file can name the ${name}, and wins over a pattern`, async (context) => {
+    const overrides = [
+      { key, plan: "pro" },
+      { key: "sk_live_*", plan: "trial" },
+    ];
+    const node = await serve(context, PROXIES, { overrides });
+
+    assert.deepEqual([await node.visit(), await node.visit("sk_live_other")], [99, 2]);
+    await node.assertSecretIsHidden();
+  });
+}
+
+test("a pattern matches the credential itself, and its kind also matches the hash", async (context) => {
+  const overrides = [
+    { key: "sk_live_*", plan: "trial" },
+    { key: "*-partner", plan: "pro" },
+  ];
+  const node = await serve(context, PROXIES, { overrides });
+
+  assert.equal(await node.visit("0123456789-partner"), 99);
+  assert.equal((await node.explain({ policy: "api", key: HASH })).plan, "trial");
+});
+
+// A policy without a proxy stores keys as version 0.1 did. A reload then adds the proxies.
+describe("data under the plain key", () => {
+  async function serveBeforeHashing(context: TestContext, sections = {}, policy = {}, ports = {}) {
+    const base = { envoy: {}, ...sections };
+    const node = await serve(context, base, policy, ports);
+    const configuration = await configure({ ...base, ...PROXIES }, policy);
+    const startHashing = () => node.service.reload({ configuration } as never);
+    return { ...node, startHashing };
+  }
+
+  async function assertDataComesAlong(context: TestContext, sections = {}, policy = {}) {
+    const node = await serveBeforeHashing(context, sections, policy);
+    await node.override({ key: SECRET, plan: "pro" });
+    await node.post("grants", { key: SECRET, units: 50 });
+    await node.check(SECRET, 30);
+
+    await node.startHashing();
+
+    assert.equal(await node.visit(), 119);
+    assert.equal((await node.explain({ policy: "api", key: HASH })).limits[0]!.remaining, 119);
+    await node.call("DELETE", "/policies/api/overrides", { key: HASH, plan: true });
+    assert.equal(await node.visit(), 28);
+    await node.post("reset", { key: HASH });
+    assert.equal(await node.visit(), 59);
+  }
+
+  test("comes along in memory", (context) => assertDataComesAlong(context));
+
+  for (const coordination of ["central", "hybrid"]) {
+    test(`comes along under ${coordination}`, { skip: withoutRedis }, async (context) => {
+      const redis = await startRedis();
+      context.onTestFinished(() => redis.stop());
+      await assertDataComesAlong(context, { store: redis.url }, { coordination, timeout: "1s" });
+    });
+  }
+
+  test("comes along under gossip", async (context) => {
+    const port = await freePort();
+    const peers = { members: [`127.0.0.1:${port}`], port, secret: "a-secret-for-this-test" };
+    const node = await serveBeforeHashing(context, { peers }, { coordination: "gossip" });
+    await node.check(SECRET, 4);
+
+    await node.startHashing();
+
+    assert.equal(await node.visit(), 5);
+  });
+
+  test("keeps its block", async (context) => {
+    const node = await serveBeforeHashing(context);
+    const block = { policy: "api", key: SECRET, duration: "1h" };
+    await node.http("POST", "/v1/block", block, { headers: AS_ADMIN });
+
+    await node.startHashing();
+
+    assert.equal(await node.visit(), 429);
+  });
+
+  test("is left when its window ends, although the key stays busy", async (context) => {
+    const limits = [{ algorithm: "fixed-window", limit: 1_000, window: "10m" }];
+    const clock = manualClock();
+    const node = await serveBeforeHashing(context, {}, { limits }, { clock });
+    await node.check(SECRET, 100);
+    await node.startHashing();
+    assert.equal(await node.visit(), 899);
+
+    for (let step = 0; step < 30; step += 1) {
+      clock.advanceMs(30_000);
+      await node.visit();
+    }
+
+    // Without the proxies, the service reads the plain key again.
+    const configuration = await configure({ envoy: {} }, { limits });
+    await node.service.reload({ configuration } as never);
+    assert.equal((await node.check(SECRET, 0)).remaining, 1_000);
+    assert.ok((await node.check(HASH, 0)).remaining < 1_000);
+  });
+});
