@@ -159,9 +159,13 @@ export class Nodes {
     const peers = { port: this.#ports[position]!.peers, members, secret: TOKEN };
     const forwardAuthEndpoint = (cost: number) => [
       `cost-${cost}`,
-      { policy: "web", key: "header:X-Key", cost },
+      { policy: "web", key: "header:X-Caller", cost },
     ];
-    const envoyRule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
+    const envoyRule = {
+      key: "rule",
+      value: "own",
+      descriptors: [{ key: "caller", policy: "web" }],
+    };
 
     return JSON.stringify({
       ...(store ? { store } : { coordination: "gossip", peers }),

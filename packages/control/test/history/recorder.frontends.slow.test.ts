@@ -18,13 +18,13 @@ const ports = { http: 0, grpc: 0, admin: 0 };
 
 /** Every frontend leads to the policy "web", which holds 2 units. Denials are logged to `file`. */
 function configureAllFrontends(file: string) {
-  const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
+  const rule = { key: "rule", value: "own", descriptors: [{ key: "caller", policy: "web" }] };
   return createConfiguration({
     ports,
     resp: { port: 0 },
     access: ACCESS,
     policies: { web: { limits: bucket(2) } },
-    forwardAuth: { "cost-3": { policy: "web", key: "header:X-Key", cost: 3 } },
+    forwardAuth: { "cost-3": { policy: "web", key: "header:X-Caller", cost: 3 } },
     envoy: { domains: { edge: { descriptors: [rule] } } },
     history: { keys: "hashed", secret: "sixteen characters" },
     log: { denials: { file } },

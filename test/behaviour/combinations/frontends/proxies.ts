@@ -38,7 +38,7 @@ export function forwardAuthFrontend(get: Get): Frontend {
       others.length === 0 && !id && isForProxy(request!) && Number(request!.cost) <= 3,
     async check(request) {
       const { key, cost, plan = "" } = request as Request;
-      const requestHeaders = { "x-key": key, "x-plan": plan, "x-forwarded-for": "192.0.2.1" };
+      const requestHeaders = { "x-caller": key, "x-plan": plan, "x-forwarded-for": "192.0.2.1" };
       const { status, headers, text } = await get(`/forward-auth/cost-${cost}`, requestHeaders);
       assert.ok(status === 200 || status === 429, text);
       return { allowed: status === 200, roundedWaitMs: retryAfterToMs(headers["retry-after"]) };
@@ -55,7 +55,7 @@ export function envoyFrontends({ channel }: GrpcClient, token: string): Frontend
     const descriptors = [requests].flat().map(({ key, cost, plan = RULE_WITHOUT_PLAN }) => ({
       entries: [
         { key: "rule", value: plan },
-        { key: "key", value: key },
+        { key: "caller", value: key },
       ],
       hitsAddend: { value: cost },
       isNegativeHits,

@@ -49,6 +49,9 @@ export class UnsavedChanges {
 
   /** Marks everything that a command may change. */
   markCommand(command: Command): void {
+    // A marked key is saved by its name even if it has no counts, and a read must leave no trace of it.
+    if (command.kind === "usage") return;
+
     for (const { policy, key } of partsOf(command)) {
       this.#markName(policy, key, "command");
     }
