@@ -86,5 +86,6 @@ async function createContext(): Promise<FrontendContext> {
     control: { policies: { inForce: { policies } } },
     denialId: () => "urn:tidegate:denial:tgd_1",
   };
-  return { limiter, node, access: { require() {} } } as unknown as FrontendContext;
+  const plainKeys = { mayHash: () => false };
+  return { limiter, node, plainKeys, access: { require() {} } } as unknown as FrontendContext;
 }

@@ -61,8 +61,8 @@ export function ReplacementWarning({ policy, value }: { policy: string; value: s
   const { data } = useResource<OverridePage>(path, { refreshKey, intervalMs: SLOW_POLL_MS });
 
   // An override without an origin is from the configuration file, where it stays.
-  const replaced = data?.overrides.find(({ key, origin }) => origin !== undefined && key === value);
-  if (replaced === undefined || isPlanOnly(replaced)) return undefined;
+  const replaced = data?.overrides.find(({ origin }) => origin !== undefined);
+  if (value === "" || replaced === undefined || isPlanOnly(replaced)) return undefined;
 
   return (
     <p class="notice warn">

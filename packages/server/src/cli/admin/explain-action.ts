@@ -21,14 +21,15 @@ export async function explain(client: AdminClient, subject: string, key?: string
     return client.format(await getExplanation(client, { id: subject }), writeExplanation);
   }
 
-  const explanations = await explainInAllPolicies(client, subject);
-  // The service may normalize a key. The list ends with the explanations of the key itself, which have that spelling.
-  const requestedKey = explanations.at(-1)?.key ?? subject;
-  return client.format(explanations, () => writeAllPolicies(explanations, requestedKey));
+  const { ofMatches, ofKey } = await explainInAllPolicies(client, subject);
+  const explanations = [...ofMatches, ...ofKey];
+  // The service may normalize a key, and some policies hash it. Such a spelling comes first, for the heading.
+  const spellings = [...ofKey.map(({ key }) => key).filter((key) => key !== subject), subject];
+  return client.format(explanations, () => writeAllPolicies(explanations, spellings));
 }
 
-/** Explains the denied keys that contain this key, and then the key itself in each policy. */
-async function explainInAllPolicies(client: AdminClient, key: string): Promise<Explanation[]> {
+/** Explains the denied keys that contain this key, and the key itself in each policy. */
+async function explainInAllPolicies(client: AdminClient, key: string) {
   const { cost, plan } = client.options;
   if (plan !== undefined || typeof cost === "object") {
     throw new Error("a plan or a unit belongs to one policy; pass that policy before the key");
@@ -40,17 +41,20 @@ async function explainInAllPolicies(client: AdminClient, key: string): Promise<E
   const { policies } = await getPolicies(client);
   const names = policies.map(({ name }) => name);
 
-  const explanations: Explanation[] = [];
+  const ofKey: Explanation[] = [];
+  for (const policy of names) {
+    ofKey.push(await getExplanation(client, { policy, key, ...UNTIL_NOW }));
+  }
+
+  const ofMatches: Explanation[] = [];
   for (const match of matches) {
-    if (match.denied === 0 || match.key === key || !names.includes(match.policy)) continue;
-    explanations.push(
+    const own = ofKey[names.indexOf(match.policy)];
+    if (match.denied === 0 || own === undefined || match.key === own.key) continue;
+    ofMatches.push(
       await getExplanation(client, { policy: match.policy, key: match.key, from, ...UNTIL_NOW }),
     );
   }
-  for (const policy of names) {
-    explanations.push(await getExplanation(client, { policy, key, ...UNTIL_NOW }));
-  }
-  return explanations;
+  return { ofMatches, ofKey };
 }
 
 function getExplanation(

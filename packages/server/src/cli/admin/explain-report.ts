@@ -31,11 +31,11 @@ export function writeExplanation(explanation: Explanation): string {
 
 /**
  * Gives details for the policies in which a key is or was denied, or has an override, and only names the others.
- * @param requestedKey `explanations` may also have longer keys that contain it.
+ * @param spellings those of the requested key. `explanations` may also have longer keys that contain it.
  */
 export function writeAllPolicies(
   explanations: readonly Explanation[],
-  requestedKey: string,
+  spellings: readonly string[],
 ): string {
   const [first] = explanations;
   if (first === undefined) return POLICY_HINT;
@@ -46,9 +46,9 @@ export function writeAllPolicies(
   const allowed = others.filter(({ isUnused }) => !isUnused);
   const unused = others.filter(({ isUnused }) => isUnused);
 
-  const lines = [`The key ${quote(requestedKey)} in all policies:\n`];
+  const lines = [`The key ${quote(spellings[0]!)} in all policies:\n`];
   if (notable.length > 0) {
-    lines.push(writeTable(notable.map((row) => toExplanationRow(row, requestedKey))));
+    lines.push(writeTable(notable.map((row) => toExplanationRow(row, spellings))));
   }
   if (allowed.length > 0) {
     lines.push(`Allowed, with no recorded denials: ${listPolicies(allowed)}.`);
@@ -67,11 +67,11 @@ function listPolicies(explanations: readonly Explanation[]): string {
   return listFirstNames(explanations.map(({ policy }) => policy));
 }
 
-function toExplanationRow(explanation: Explanation, requestedKey: string): TableRow {
+function toExplanationRow(explanation: Explanation, spellings: readonly string[]): TableRow {
   const { policy, key, recent, summary } = explanation;
   // A table has no blank lines.
   const lines = recent ? describeVerdict(explanation).split(/\n+/) : [summary];
-  return [policy, key === requestedKey ? lines : [`As a part of ${quote(key)}:`, ...lines]];
+  return [policy, spellings.includes(key) ? lines : [`As a part of ${quote(key)}:`, ...lines]];
 }
 
 /** Describes the recent denials, if there are any, and the decision for the next request. */

@@ -45,3 +45,14 @@ test("a tombstone is not saved, because an older version would take it for a use
   assert.deepEqual([take("a").done, take("b").done], [false, true]);
   assert.doesNotMatch([...store.changes(), ...store.snapshot()].join(), /cancelled/);
 });
+
+test("a key that was only read is not saved", async (t) => {
+  const store = new SavedStore({});
+  const limiter = createLimiter({ policies, store: wrapStore(store) });
+  t.onTestFinished(() => limiter.close());
+  const before = [...store.changes()];
+
+  await limiter.usage(KEY);
+
+  assert.deepEqual([...store.changes()], before);
+});

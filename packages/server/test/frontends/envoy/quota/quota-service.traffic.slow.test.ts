@@ -6,10 +6,12 @@ import { readFileSync } from "node:fs";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
+import { hashCredential } from "../../../../src/frontends/credential-keys.ts";
 import type { History } from "../../../../src/node/history-resources.ts";
+import { accepted, load } from "../../../config/support.ts";
 import { createHttpClient, startTestService } from "../../../service-support.ts";
 import { startNode } from "../../admin/support.ts";
-import { configure, connect } from "./support.ts";
+import { configure, connect, FREE_PORTS, fileOf } from "./support.ts";
 
 test("reported requests are in the traffic, the history and the denials of a key", async (context) => {
   const node = await startNode(context, await configure());
@@ -55,5 +57,18 @@ test("the order of its entries does not change a bucket; metrics count its reque
     const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
     assert.match(text, /^rate_limiter_quota_requests_total\{policy="api",allowed="true"\} 7$/m);
     assert.match(text, /^rate_limiter_quota_buckets 1$/m);
+  });
+});
+
+test("a bucket that is counted by a credential is recorded under its hash", async (context) => {
+  const file = fileOf(undefined, "domain: edge, policy: api, key: api_key");
+  const node = await startNode(context, { ...accepted(await load(file)), ...FREE_PORTS });
+  const envoy = connect(context, node.service);
+  await node.override({ key: hashCredential("hunter2"), blocked: true });
+
+  await eventually(async () => {
+    envoy.report({ api_key: "hunter2", user: "ann" }, { denied: 1 });
+    assert.equal(envoy.actions.get("ann"), "DENY_ALL");
+    assert.equal((await node.status()).traffic[0]!.mostDenied[0]!.key, hashCredential("hunter2"));
   });
 });
