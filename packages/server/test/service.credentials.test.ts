@@ -84,6 +84,15 @@ test("forward auth, Envoy and an application share one count, which is shown und
   await node.assertSecretIsHidden();
 });
 
+test("a call that names no policy reaches the hashed count of the default one", async (context) => {
+  const node = await serve(context, { ...PROXIES, defaultPolicy: "api" });
+  await node.visit();
+
+  const { json } = await node.http("POST", "/v1/check", { key: SECRET });
+
+  assert.partialDeepStrictEqual(json, { key: SECRET, remaining: 8 });
+});
+
 test("the keys of other policies stay as they are", async (context) => {
   const node = await serve(context);
 

@@ -34,10 +34,12 @@ interface Lookup {
 export class PlainKeys {
   readonly #policies: LivePolicies;
   readonly #limiter: Limiter;
+  readonly #defaultPolicy: string;
   readonly #reads = new Map<string, Promise<void>>();
   readonly #choices = new RecentMap<Choice>(MAX_CHOICES);
 
-  constructor(limiter: Limiter, policies: LivePolicies) {
+  constructor(limiter: Limiter, policies: LivePolicies, defaultPolicy = "") {
+    this.#defaultPolicy = defaultPolicy;
     this.#limiter = limiter;
     this.#policies = policies;
   }
@@ -117,7 +119,8 @@ export class PlainKeys {
 
   /** As in the limiter, the default policy stands in for an unknown one. */
   #nameOf(policy: string | undefined): string {
-    return contextOf(this.#limiter).entries.namedOrDefault(policy)?.name ?? "";
+    const isKnown = policy !== undefined && this.#policies.byName.has(policy);
+    return isKnown ? policy : this.#defaultPolicy;
   }
 
   #nowMs(): number {

@@ -156,8 +156,13 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
 }
 
 /** Makes the limiter store, and the telemetry record, hashes in place of credentials. */
-function hashCredentials({ limiter, control: { policies }, telemetry }: NodeParts): PlainKeys {
-  const plainKeys = new PlainKeys(limiter, policies);
+function hashCredentials({
+  limiter,
+  control: { policies },
+  telemetry,
+  configuration,
+}: NodeParts): PlainKeys {
+  const plainKeys = new PlainKeys(limiter, policies, configuration.defaultPolicy);
   contextOf(limiter).storedKey = plainKeys.choose;
   telemetry.hashKey = (policy, key) => policies.hashKey(policy, key);
   return plainKeys;

@@ -99,15 +99,10 @@ export class PolicyEntries {
    * @throws TidegateError UNKNOWN_POLICY, or INVALID_REQUEST if `name` is not a string.
    */
   find(name: string | undefined): PolicyEntry {
-    const entry = this.namedOrDefault(name);
+    const entry = this.named(name) ?? this.named(this.#defaultName);
     if (entry === undefined) throw this.#unknownPolicyError(name);
     if (name !== undefined && typeof name !== "string") throw policyNameError(name);
     return entry;
-  }
-
-  /** Like find(), but returns undefined instead of throwing. */
-  namedOrDefault(name: string | undefined): PolicyEntry | undefined {
-    return this.named(name) ?? this.named(this.#defaultName);
   }
 
   /** Returns the policy with exactly this name, if there is one. */

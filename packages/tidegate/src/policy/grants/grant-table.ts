@@ -27,8 +27,8 @@ const NO_GRANTS: ReadonlyMap<string, GrantEntry> = new Map();
 export class GrantTable {
   /** The policies that have or had a grant. Checks of the others need no lookup. Only this class adds to it. */
   readonly policies = new Set<string>();
-  /** A hook, by which the service hashes credentials. If its results change, set the grants again. */
-  hashKey: ((policy: string, key: string) => string) | undefined;
+  /** A hook that the service adds, to hash credentials. If its results change, set the grants again. */
+  declare hashKey?: (policy: string, key: string) => string;
   /** By "policy:key", and then by id. */
   readonly #byKey = new LargeMap<Map<string, GrantEntry>>();
   readonly #raisedLimits = new RaisedLimits();
