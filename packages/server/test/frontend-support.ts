@@ -199,6 +199,7 @@ export function createFrontendContext(
     plainKeys: {
       mayHash: () => false,
       isDue: () => false,
+      prepare: () => undefined,
     } as unknown as FrontendContext["plainKeys"],
     node: node as unknown as ServiceNode,
     httpRoutes: {},
