@@ -13,6 +13,7 @@ import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { type TestContext, test } from "vitest";
 import { parse } from "yaml";
+import { hashCredential } from "../../../packages/server/src/frontends/credential-keys.ts";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { requestOf } from "../../../packages/server/test/frontends/envoy/support.ts";
 import { read } from "../../tidy/repository-files.ts";
@@ -80,7 +81,7 @@ test("the command of the image follows Envoy Gateway", async (t) => {
   const status = await (
     await fetch(`${service.url("admin")}/admin/v1/status`, { headers: AS_ADMIN })
   ).text();
-  assert.match(status, new RegExp(`"${name}[\\da-f]{8}".*"key":"ann"`));
+  assert.match(status, new RegExp(`"${name}[\\da-f]{8}".*"key":"${hashCredential("ann")}"`));
 
   // The limits outlast an unreadable update, and the end of the xDS server.
   assert.match(await xds.send(null), /^rejected /);

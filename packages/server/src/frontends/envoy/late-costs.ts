@@ -6,8 +6,7 @@ import { countedKey } from "tidegate/internal/options";
 import { RecentMap } from "../../base/recent-map.ts";
 import type { DescriptorCall } from "./ask-limiter.ts";
 
-/** One cost follows each peek. But a load balancer spreads the calls, so a node also gets the costs of other nodes. */
-const COSTS_PER_PEEK = 2;
+/** One cost follows each peek, unless its request is denied or fails. */
 const MAX_EXPECTED_COSTS = 1_000;
 const MAX_KEYS = 50_000;
 
@@ -23,7 +22,7 @@ export class LateCosts {
       const id = `${call.request.policy} ${countedKey(call.request.key)}`;
       const expected = this.#expected.get(id) ?? 0;
       if (call.kind === "peek") {
-        this.#expected.set(id, Math.min(expected + COSTS_PER_PEEK, MAX_EXPECTED_COSTS));
+        this.#expected.set(id, Math.min(expected + 1, MAX_EXPECTED_COSTS));
       } else if (expected > 0) {
         this.#expected.set(id, expected - 1);
         call.kind = "charge";
