@@ -30,7 +30,8 @@ const LIMITS = {
   burst: (limit) => ({ algorithm: "fixed-window", limit, window: "10s" }),
   daily: (size) => ({ algorithm: "token-bucket", capacity: 3 * size, refill: "1/d" }),
   log: (limit) => ({ algorithm: "sliding-log", limit, window: "7s" }),
-  queue: (size) => ({ algorithm: "leaky-bucket", queue: size - 1, rate: "1/d" }),
+  // At the rate of "daily", it would be that limit under a new name, and continue its count.
+  queue: (size) => ({ algorithm: "leaky-bucket", queue: size - 1, rate: "1/2d" }),
   jobs: (limit) => ({ algorithm: "concurrency", limit, ttl: "15s" }),
   tokens: (size) => ({
     algorithm: "fixed-window",

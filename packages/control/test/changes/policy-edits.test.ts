@@ -108,7 +108,17 @@ test("an added limit replaces a later one of its name", () => {
   assert.equal(hides, true);
 });
 
-test("a removed limit that returns under another name is reported", () => {
+test("a removed limit stays removed if the file renames it", () => {
   const removed = editsBetween(policyWithBucket("a"), { limits: [monthly(1)] });
-  assert.deepEqual(applyEdits(policyWithBucket("b"), removed).missing, removed.edits);
+
+  const { definition, missing } = applyEdits(policyWithBucket("b"), removed);
+
+  assert.deepEqual(definition, { limits: [monthly(1)] });
+  assert.deepEqual(missing, []);
+});
+
+test("a removed limit that returns under another name and period is reported", () => {
+  const removed = editsBetween(policyWithBucket("a"), { limits: [monthly(1)] });
+  const limits = [monthly(1), bucket(5, { name: "b", refill: "1/h" })];
+  assert.deepEqual(applyEdits({ limits }, removed).missing, removed.edits);
 });

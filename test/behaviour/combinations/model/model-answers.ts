@@ -8,8 +8,8 @@ import { FAR_MS, type ModelLimit } from "./model-limits.ts";
 import { isWaitExact, mayLackHeldUnits, unitsAhead, waitOf, waitOfAll } from "./model-waits.ts";
 
 const HOUR_MS = 3_600_000;
-/** The queues of the histories let one unit pass in a day. */
-const QUEUE_STEP_MS = 24 * HOUR_MS;
+/** The queues of the histories let one unit pass in two days. */
+const QUEUE_STEP_MS = 48 * HOUR_MS;
 
 /** Judges the answer to a call that has not been charged to the model yet. */
 export function judgeDecision(model: Model, requests: readonly Request[], answer: Answer): void {

@@ -18,7 +18,7 @@ export interface ModelLimit {
   readonly isLog: boolean;
   /** Whether it is a window or a log. */
   readonly isWindow: boolean;
-  /** Each unit in it delays a request by a day. */
+  /** Each unit in it delays a request by two days. */
   readonly isQueue: boolean;
   /** Returns when a unit that is taken now returns. */
   endOf(nowMs: number): number;

@@ -139,7 +139,7 @@ local function wait(limit, state, cost)
   return waitUs > 0 and waitUs or 0
 end
 
--- Stores the instant at which the bucket is full, with its peak. `maxUsed` keeps an error of rounding from raising that.
+-- Stores the instant at which the bucket is full, with its peak. `maxUsed` keeps rounding from raising that.
 local function writeFullAt(limit, state, fullAt, ticks, maxUsed)
   local level = ((fullAt - now) * limit.rate + ticks) / limit.periodUs
   local peak = math.ceil(level)
