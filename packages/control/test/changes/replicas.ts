@@ -16,8 +16,7 @@ export const HISTORY_BYTES = 4_000;
 export const MORE_THAN_FIT = 40;
 
 let lastId = 0;
-/** Shortly before the manual timers begin, so that no change is dropped for its age. */
-let lastMs = Date.UTC(2027, 0, 31);
+let lastMs = 1_000;
 
 /** Returns an update with one change for each key, which sets or removes its block. */
 export function changeBlocks(kind: "set" | "remove", keys: Iterable<string>) {

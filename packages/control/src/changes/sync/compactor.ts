@@ -1,6 +1,5 @@
 // Bounds the history in the log: the changes that are no longer in force. If it is too large, the compactor chooses a
-// cutoff time that halves it. If it names a key, which may be personal data, a cutoff also ends that after 90 days. The
-// compactor later writes the cutoff to the primary. All nodes then drop the history before it.
+// cutoff time that halves it, and later writes that time to the primary. All nodes then drop the history before it.
 //
 // It waits in between. If the primary has lost its log, another node may have the only copy of a change. That node must
 // write it back first: after the compaction, the change would count as deleted.
@@ -21,8 +20,6 @@ export interface CompactorOptions extends Pick<LocalLogOptions, "timers" | "shar
 
 /** About 50,000 changes. */
 const HISTORY_BYTES = 2 ** 24;
-const KEEP_KEYS_MS = 90 * 86_400_000;
-const SEARCH_OLD_KEYS_EVERY_MS = 3_600_000;
 /** At least half a minute. */
 const GRACE_POLLS = 30_000 / POLL_MS;
 /** To measure the history is slow, so it is repeated only after the log has grown by this fraction of the maximum. */
@@ -34,7 +31,6 @@ export class Compactor {
   readonly #options: CompactorOptions;
   /** The size of the whole log at which its history is measured again. */
   #measureAtBytes = 0;
-  #searchOldKeysAtMs = 0;
   #cutoff: { readonly at: string; pollsLeft: number } | undefined;
 
   constructor(log: ChangeLog, local: LocalLog, options: CompactorOptions) {
@@ -58,43 +54,21 @@ export class Compactor {
   }
 
   async #chooseCutoff(): Promise<void> {
-    const { gracePolls = GRACE_POLLS } = this.#options;
-    const cutoffMs = (await this.#findCutoffBySize()) ?? (await this.#findCutoffByAge());
-    if (cutoffMs !== undefined) this.#cutoff = { at: toIso(cutoffMs), pollsLeft: gracePolls };
-  }
-
-  async #findCutoffByAge(): Promise<number | undefined> {
-    const { sharedClock, timers } = this.#options;
-    const nowMs = sharedClock.nowMs();
-    if (nowMs < this.#searchOldKeysAtMs || this.#log.changes.length === 0) return undefined;
-
-    this.#searchOldKeysAtMs = nowMs + SEARCH_OLD_KEYS_EVERY_MS;
-    return inSlices(findLastEndOfKey(this.#log, nowMs - KEEP_KEYS_MS), timers);
-  }
-
-  async #findCutoffBySize(): Promise<number | undefined> {
     const log = this.#log;
-    const { historyBytes = HISTORY_BYTES, sharedClock, timers } = this.#options;
-    if (log.bytes < Math.max(this.#measureAtBytes, historyBytes)) return undefined;
+    const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS } = this.#options;
+    const { sharedClock, timers } = this.#options;
+    if (log.bytes < Math.max(this.#measureAtBytes, historyBytes)) return;
 
     const history = await inSlices(measureHistory(log, sharedClock.nowMs()), timers);
     const cutoffMs = findCutoff(history, historyBytes);
-    // Without a cutoff, the log is large because of changes that are still in force.
-    this.#measureAtBytes =
-      cutoffMs === undefined ? log.bytes + REMEASURE_FRACTION * historyBytes : 0;
-    return cutoffMs;
+    if (cutoffMs === undefined) {
+      // The log is large because of changes that are still in force.
+      this.#measureAtBytes = log.bytes + REMEASURE_FRACTION * historyBytes;
+    } else {
+      this.#measureAtBytes = 0;
+      this.#cutoff = { at: toIso(cutoffMs), pollsLeft: gracePolls };
+    }
   }
-}
-
-/** Returns the last time, up to `untilMs`, at which a change of a key has ended; undefined if there is none. */
-function* findLastEndOfKey(log: ChangeLog, untilMs: number): Steps<number | undefined> {
-  let lastMs: number | undefined;
-  for (const change of log.changes) {
-    const ms = log.obsoleteAtMs(change);
-    if (change.key !== undefined && ms <= untilMs) lastMs = Math.max(ms, lastMs ?? 0);
-    yield;
-  }
-  return lastMs;
 }
 
 /** Returns the size of the changes that are no longer in force, grouped by the millisecond in which they ended. */

@@ -36,25 +36,3 @@ test("a history within its bound stays", async () => {
 
   assert.equal(shared.log.changes.length, CHANGES);
 });
-
-test("a change of a key is dropped 90 days after its end, and one in force stays", async () => {
-  const minutesPerDay = 1_440;
-  const log = new ChangeLog("secret");
-  const old = planChange("ann", "pro", -100 * minutesPerDay);
-  const removal = { ...planChange("ann", "", -91 * minutesPerDay), isSet: false, after: null };
-  const replaced = planChange("bob", "pro", -100 * minutesPerDay);
-  const replacement = planChange("bob", "free", -89 * minutesPerDay);
-  log.add(old);
-  log.add(replaced);
-  log.add(planChange("eve", "pro", -200 * minutesPerDay));
-  log.add({ ...removal, replaces: old.id });
-  log.add({ ...replacement, replaces: replaced.id });
-  const shared = shareLog(log, { gracePolls: 1 });
-
-  for (let poll = 0; poll < 3; poll += 1) await shared.catchUp();
-
-  assert.deepEqual(
-    shared.log.changes.map(({ key }) => key),
-    ["bob", "eve", "bob"],
-  );
-});
