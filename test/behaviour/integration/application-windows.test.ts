@@ -95,11 +95,8 @@ function openWith(coordination: "hybrid" | "gossip", limit: Limit) {
   });
 }
 
-test("hybrid accepts a window from the first request, and makes a small sliding one a log", () => {
+test("hybrid accepts a window from the first request", () => {
   assert.doesNotThrow(() => openWith("hybrid", fromFirst(5, "1m")));
-
-  const { limits } = openWith("hybrid", slidingWindow({ limit: 5, window: "1m" })).describe("api");
-  assert.equal(limits[0]!.algorithm, "sliding-log");
 });
 
 test("gossip rejects a window from the first request, and accepts a small sliding one", () => {

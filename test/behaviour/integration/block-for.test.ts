@@ -84,32 +84,42 @@ inEveryWorld("blockFor", (world) => {
     return allowed;
   }
 
-  test("a sliding window blocks at the first request beyond the limit, and not for its estimate", async () => {
-    // 11 s into a minute, the estimate still counts 49/60 of the minute before: of 60 units 49, and of 100 units 82.
-    for (const { before, allowed } of [
-      { before: 0, allowed: 100 },
-      { before: 1, allowed: 99 },
-      { before: 60, allowed: 51 },
-      { before: 100, allowed: 18 },
-    ]) {
-      const limiter = open(sliding);
-      await passIntoNextMinute(1_000);
-      await countAllowed(limiter, before);
-      await passIntoNextMinute(11_000);
+  test("a sliding window blocks at the first request beyond the limit", async () => {
+    const limiter = open(sliding);
+    await countAllowed(limiter, 60);
+    await world.pass(50_000);
 
-      assert.equal(await countAllowed(limiter, 100), allowed);
-      assert.equal(await isBlocked(limiter), false);
-      assert.equal((await limiter.check(login)).limitName, "blocked");
-    }
+    assert.equal(await countAllowed(limiter, 40), 40);
+    assert.equal(await isBlocked(limiter), false);
+    assert.equal((await limiter.check(login)).limitName, "login");
+    assert.equal(await isBlocked(limiter), true);
+  });
+
+  /** Takes 99 units at once, and one 2 s later. A minute after the middle, the estimate still counts 50 of them. */
+  async function leaveHalfOfASpan(limiter: Limiter) {
+    await passIntoNextMinute(1_000);
+    await countAllowed(limiter, 99);
+    await world.pass(2_000);
+    await countAllowed(limiter, 1);
+    await world.pass(MINUTE_MS - 1_000);
+  }
+
+  test("a sliding window does not block for its estimate of the oldest units", async () => {
+    const limiter = open(sliding);
+    await leaveHalfOfASpan(limiter);
+
+    assert.equal(await countAllowed(limiter, 100), 50);
+    assert.equal(await isBlocked(limiter), false);
+    await limiter.check(login);
+    assert.equal(await isBlocked(limiter), true, "it has asked for 101 in this minute");
   });
 
   test("a caller who retries when a sliding window tells it to is not blocked", async () => {
     const limiter = open(sliding);
-    await passIntoNextMinute(1_000);
-    await limiter.check({ ...login, cost: 100 });
-    await passIntoNextMinute(2_000);
+    await leaveHalfOfASpan(limiter);
+    await limiter.check({ ...login, cost: 50 });
 
-    for (let sent = 0; sent < 25; sent += 1) {
+    for (let sent = 0; sent < 5; sent += 1) {
       const denied = await limiter.check({ ...login, cost: 10 });
       assert.partialDeepStrictEqual(denied, { allowed: false, limitName: "login" });
       await world.pass(denied.retryAfterMs!);

@@ -208,15 +208,19 @@ describe("foreign values", { skip: withoutRedis }, () => {
       // Two units in use, and then a real ledger behind that state.
       await resetRedis();
       await store.check({ policy, key: "k", cost: 2 });
-      const state = (await server.client.getBuffer(name))!;
-      assert.equal(state.length, `${policy.rules}|`.length + 8 * policy.width);
+      const value = (await server.client.getBuffer(name))!;
+      const state = value.subarray(0, `${policy.rules}|`.length + 8 * policy.width);
+      // The spans of a sliding window follow the ledger.
+      const spans = value.subarray(state.length);
       await reserve("a", 5);
-      const written = (await server.client.getBuffer(name))!.subarray(state.length);
-      assert.equal(written.length, LEDGER_HEAD_BYTES + HOLD_BYTES);
+      const ledgerEnd = state.length + LEDGER_HEAD_BYTES + HOLD_BYTES;
+      const reserved = (await server.client.getBuffer(name))!;
+      const written = reserved.subarray(state.length, ledgerEnd);
+      assert.equal(written.readDoubleLE(16), 1, "the ledger has one entry");
 
       for (const malformed of malformedLedgers(written)) {
         await resetRedis();
-        await server.client.set(name, Buffer.concat([state, malformed]), "PX", 3_600_000);
+        await server.client.set(name, Buffer.concat([state, malformed, spans]), "PX", 3_600_000);
         const message = `${policy.rules} ${show(malformed)}`;
 
         assert.equal(await reserve("c", 5), true, message);

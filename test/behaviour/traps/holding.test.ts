@@ -226,9 +226,13 @@ const STEPPED_CASES: readonly SteppedCase[] = [
   // A token takes 6 s, so 5 s back cost one. A long step back empties the bucket, and leaves only the 4.
   { name: "token-bucket", limit: 10, inUse: { back5s: 3, back1h: 6, on5s: 2, on61s: 0 } },
   { name: "fixed-window", limit: 10, inUse: { back5s: 2, back1h: 2, on5s: 2, on61s: 0 } },
-  // A sliding window of up to 20 units would be kept as a log.
-  { name: "sliding-window", limit: 30, inUse: { back5s: 2, back1h: 2, on5s: 2, on61s: 1 } },
-  // After a long step back all entries carry the clock's new time, so those of the reservation cannot be identified.
+  // After a long step back all units carry the clock's new time, so those of the reservation cannot be identified.
+  {
+    name: "sliding-window",
+    limit: 30,
+    inUse: { back5s: 2, back1h: 6, on5s: 2, on61s: 0 },
+    inUseAfterRefund: { back1h: 2 },
+  },
   {
     name: "sliding-log",
     limit: 10,

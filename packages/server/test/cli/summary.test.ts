@@ -71,7 +71,7 @@ test("formats a window in its largest unit", () => {
 });
 
 const LIMITS: readonly { limit: Limit; expected: string }[] = [
-  { limit: slidingWindow({ limit: 1_000, window: "1h" }), expected: "about 1,000 in any 1h" },
+  { limit: slidingWindow({ limit: 1_000, window: "1h" }), expected: "1,000 in any 1h" },
   { limit: slidingLog({ limit: 5, window: "2s" }), expected: "5 in any 2s" },
   { limit: leakyBucket({ rate: "10/s", queue: 50 }), expected: "10/s, up to 50 waiting" },
   { limit: leakyBucket({ rate: "100/15m", queue: 0 }), expected: "400/h, none waiting" },

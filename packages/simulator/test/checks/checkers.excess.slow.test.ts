@@ -13,7 +13,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { test } from "vitest";
-import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
+import { counterWindow, numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import { findExcess } from "../../src/checks/usage-counters.ts";
 
 /** Midnight in UTC, at which every window begins. */
@@ -79,22 +79,34 @@ const EXCESS_CASES: readonly ExcessCase[] = [
     excess: 1,
   },
   {
-    name: "a sliding window that has half passed",
-    limit: slidingWindow({ limit: 4, window: "1s" }),
+    name: "gossip's sliding window that has half passed",
+    limit: counterWindow({ limit: 4, window: "1s" }),
     steps: [take(4, { atMs: 0 }), take(2, { atMs: 1_500 })],
     excess: 0,
   },
   {
-    name: "a sliding window 1 ms before it has half passed",
-    limit: slidingWindow({ limit: 4, window: "1s" }),
+    name: "gossip's sliding window 1 ms before it has half passed",
+    limit: counterWindow({ limit: 4, window: "1s" }),
     steps: [take(4, { atMs: 0 }), take(2, { atMs: 1_499 })],
     excess: 1,
   },
   {
-    name: "a sliding window that has wholly passed",
-    limit: slidingWindow({ limit: 4, window: "1s" }),
+    name: "gossip's sliding window that has wholly passed",
+    limit: counterWindow({ limit: 4, window: "1s" }),
     steps: [take(4, { atMs: 0 }), take(4, { atMs: 2_000 })],
     excess: 0,
+  },
+  {
+    name: "a sliding window whose first units may have left",
+    limit: slidingWindow({ limit: 40, window: "1s" }),
+    steps: [take(40, { atMs: 0 }), take(2, { atMs: 950 })],
+    excess: 0,
+  },
+  {
+    name: "a sliding window 1 ms before they may leave",
+    limit: slidingWindow({ limit: 40, window: "1s" }),
+    steps: [take(40, { atMs: 0 }), take(2, { atMs: 949 })],
+    excess: 2,
   },
   {
     name: "a log whose first entry has expired",

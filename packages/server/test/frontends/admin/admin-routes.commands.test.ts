@@ -22,7 +22,7 @@ test("override set replaces the limit with its period, and shows it before and a
 
   assert.match(
     stdout,
-    /api: burst of 1,000, .*still in force: about 2,000.*\nIt replaces: burst of 100,/,
+    /api: burst of 1,000, .*still in force: 2,000.*\nIt replaces: burst of 100,/,
   );
   assert.deepEqual(await limits(), [1_000, 2_000]);
 });

@@ -174,17 +174,20 @@ test("unused units of a reservation do not return after its window", async () =>
   }
 });
 
-test("a sliding window refunds the part of the previous window that still counts", async () => {
+test("a sliding window refunds only the units that still count", async () => {
   const { limiter, clock, peekRemaining } = createWithLimits(
     slidingWindow({ limit: 100, window: "1m" }),
   );
   const reservation = await limiter.reserve({ ...request, cost: 80 }, { ttl: "10m" });
-  clock.advanceMs(90_000);
-  await limiter.check({ ...request, cost: 10 });
-  assert.equal(await peekRemaining(), 50, "half of the 80 count");
+  clock.advanceMs(30_000);
+  const later = await limiter.reserve({ ...request, cost: 15 }, { ttl: "10m" });
+  clock.advanceMs(40_000);
+  assert.equal(await peekRemaining(), 85, "the 80 have left");
 
   await limiter.settle(reservation, 20);
-  assert.equal(await peekRemaining(), 80, "half of 20");
+  assert.equal(await peekRemaining(), 85);
+  await limiter.settle(later, 5);
+  assert.equal(await peekRemaining(), 95);
 });
 
 test("a bucket refunds only the units that have not returned by themselves", async () => {
@@ -247,8 +250,7 @@ test("a debt ends with its window or is refilled in time", async () => {
     // 10 units and the largest debt of 10, at 1 a second.
     [tokenBucket({ capacity: 10, refill: "1/s" }), 20_000],
     [slidingLog({ limit: 10, window: "1m" }), 60_000],
-    // The units also count in the next window.
-    [slidingWindow({ limit: 30, window: "1m" }), 120_000],
+    [slidingWindow({ limit: 30, window: "1m" }), 60_000],
   ];
   for (const [limit, debtMs] of table) {
     const { limiter, clock } = createWithLimits(limit);

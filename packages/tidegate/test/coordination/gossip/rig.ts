@@ -15,7 +15,8 @@ import {
 } from "../../../src/coordination/gossip/counts/node-context.ts";
 import type { NodeState } from "../../../src/coordination/gossip/counts/node-state.ts";
 import type { Limit } from "../../../src/index.ts";
-import { createPolicy, type Policy } from "../../../src/policy/policy.ts";
+import { createPolicy, type Policy, withOtherLimits } from "../../../src/policy/policy.ts";
+import { withCounters } from "../../../src/algorithms/limits.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";
@@ -30,7 +31,8 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
   const random = createSeededRandom(1);
 
   const store = new CountingStore({ clock, random });
-  const policy: Policy = createPolicy("api", { ...options, limits });
+  const written = createPolicy("api", { ...options, limits });
+  const policy: Policy = withOtherLimits(written, written.limits.map(withCounters));
   const keys = new CountedKeys();
   const key = keys.activate("api", "k");
   key.counted.policy = policy;

@@ -58,15 +58,6 @@ for (const { name, policy, limit } of EXACT_POLICIES) {
   });
 }
 
-test("a small sliding window is counted as a log", async () => {
-  const nodes = await createNodes({ limits: [slidingWindow({ limit: 20, window: "1m" })] });
-  await nodes.allowed(20);
-
-  // A log returns all 20 units exactly one window later. Two counters would only estimate that time.
-  assert.equal((await nodes.check("k")).retryAfterMs, 60_000);
-  await nodes.close();
-});
-
 test("on credit, peek says that it estimates, and usage is rejected, by the key's plan", async () => {
   const { limiter, close } = await createNodes({ limits: [BUCKET], plans: { pro: [month] } });
 

@@ -146,8 +146,9 @@ test("an id and a reservation last for their time after the wall clock was chang
   }
 });
 
-test("trap 15: a wall clock that jumps by 11 s does not change what a log allows", async () => {
-  const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "10s" })] } });
+for (const createLimit of [slidingLog, slidingWindow]) {
+test(`trap 15: a wall clock that jumps by 11 s does not change what ${createLimit.name} allows`, async () => {
+  const { limiter, time } = create({ log: { limits: [createLimit({ limit: 10, window: "10s" })] } });
   let allowed = 0;
   for (let step = 0; step < 200; step += 1) {
     goToStep(time, step);
@@ -156,8 +157,8 @@ test("trap 15: a wall clock that jumps by 11 s does not change what a log allows
   assert.equal(allowed, 20, "10 in each of two windows");
 });
 
-test("a reservation finds its entry of a log after the wall clock was changed", async () => {
-  const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "1m" })] } });
+test(`a reservation finds its units in ${createLimit.name} after the wall clock was changed`, async () => {
+  const { limiter, time } = create({ log: { limits: [createLimit({ limit: 10, window: "1m" })] } });
   const log = { policy: "log", key: "a" };
   const earlier = await limiter.reserve({ ...log, cost: 5 });
   time.passedUs = SECOND_US;
@@ -169,6 +170,7 @@ test("a reservation finds its entry of a log after the wall clock was changed", 
   const { remaining, resetAfterMs } = await limiter.settle(later, 0);
   assert.deepEqual({ remaining, resetAfterMs }, { remaining: 9, resetAfterMs: 59_000 });
 });
+}
 
 test("trap 15: a clock without steady() that steps back changes no bucket and no log", async () => {
   const bucket = tokenBucket({ capacity: 100, refill: "10/s" });
@@ -198,7 +200,6 @@ test("windows keep to the wall clock, and logs do not", async () => {
 /** Windows, and their lengths. Each request below costs the whole limit. */
 const WINDOWS = [
   { name: "fixed", limit: fixedWindow({ limit: 1, window: "10s" }), seconds: 10 },
-  { name: "sliding", limit: slidingWindow({ limit: 21, window: "10s" }), seconds: 10 },
   {
     name: "from the first request",
     limit: fixedWindow({ limit: 1, window: "10s", start: "first-request" }),
@@ -224,9 +225,7 @@ for (const { name, limit, seconds } of WINDOWS) {
     assert.deepEqual(answers, [true, true, false, false, false, false, false, false]);
 
     const { retryAfterMs } = await limiter.check(api);
-    // A sliding window still counts its units during the next window.
-    const longestWaitMs = (name === "sliding" ? 2 : 1) * seconds * 1_000;
-    assert.ok(retryAfterMs! <= longestWaitMs, "no lock-out");
+    assert.ok(retryAfterMs! <= seconds * 1_000, "no lock-out");
     time.passedUs += 1_000 * retryAfterMs!;
     assert.equal((await limiter.check(api)).allowed, true);
   });

@@ -77,18 +77,11 @@ describe("the window and the time until the next unit", () => {
     { remaining: 9, resetAfterMs: 1_200, t: 2 },
   ]);
 
-  // A sliding window lets the units of one window fade during the next.
-  // This window ends in 20 s; then one of 4 fades every 15 s.
+  // For a sliding window, a log and a calendar window, `t` is the reset.
   testTimes({ algorithm: "sliding-window", limit: 5, windowMs: 60_000, w: 60 }, [
-    { remaining: 1, resetAfterMs: 80_000, t: 20 + 15 },
-    { remaining: 4, resetAfterMs: 80_000, t: 80 },
-    // These 4 units are of the previous window, and all fade within 40 s.
-    { remaining: 1, resetAfterMs: 40_000, t: 40 / 4 },
-    { remaining: 4, resetAfterMs: 60_000, t: 60 },
+    { remaining: 1, resetAfterMs: 40_000, t: 40 },
     { remaining: 5, resetAfterMs: 0, t: undefined },
   ]);
-
-  // For a log and a calendar window, `t` is the reset.
   testTimes({ algorithm: "sliding-log", limit: 5, windowMs: 60_000, w: 60 }, [
     { remaining: 3, resetAfterMs: 45_500, t: 46 },
   ]);
