@@ -10,12 +10,16 @@ import {
 } from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
+import { watchNodeHandler } from "./core/node-handler.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
 
 export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
   extraOptions: HEADER_OPTIONS,
   clientIp,
-  exchange: watchExchange,
+  exchange: (req, res) => ({
+    ...watchExchange(req, res),
+    watchHandler: () => watchNodeHandler(req, res),
+  }),
   publish(req, res, decision, headers) {
     req.rateLimit = decision;
     setHeaders(res, headers);

@@ -51,7 +51,7 @@ export interface RateLimitOptions<Name extends string = string>
 /**
  * Creates a middleware that limits requests and sets `req.rateLimit`. Call it once, at start, and not per request.
  * - Allowed requests proceed. If the policy has a queue, they wait for their turn; if it has a concurrency limit, they
- *   hold a permit until the response is over.
+ *   hold a permit until the response is over and the handler has ended.
  * - Denied requests get a 429 with a problem document, or a 503 if the store did not answer and the policy's
  *   `onStoreFailure` is "deny".
  * - Errors go to `next(error)`.
@@ -73,7 +73,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       result = result.finally(() => req.socket.resume());
     }
 
-    followResult(result, next, (decision) => onDenied(req, res, decision, next));
+    followResult(result, next, (decision) => onDenied(req, res, decision, next), res);
   };
 }
 
@@ -104,9 +104,9 @@ export function clientIp(req: Request): string {
 }
 
 function deny(req: Request, res: Response, decision: Decision): void {
-  if (res.writableEnded || res.destroyed) return;
-  if (res.headersSent) {
-    // Part of another response has been sent. Closing the connection is the only way left to deny the request.
+  if (res.writableEnded) return;
+  if (res.headersSent || res.destroyed) {
+    // If part of another response has been sent, closing the connection is the only way left to deny the request.
     res.destroy();
     return;
   }

@@ -9,13 +9,18 @@ import {
   originBehindAnyProxy,
 } from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
+import type { HandlerState } from "./core/handler-state.ts";
 import { fingerprintOf, watchExchange } from "./core/node-exchange.ts";
+import { endAfterCall, watchNodeHandler } from "./core/node-handler.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
 
 export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, FastifyReply> = {
   extraOptions: HEADER_OPTIONS,
   clientIp,
-  exchange: (request, reply) => watchExchange(request.raw, reply.raw),
+  exchange: (request, reply) => ({
+    ...watchExchange(request.raw, reply.raw),
+    watchHandler: () => watchHandler(request, reply),
+  }),
   publish(request, reply, decision, headers) {
     request.rateLimit = decision;
 
@@ -31,6 +36,13 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   },
   fingerprint: (request) => fingerprintOf(request.raw),
 };
+
+/** If the client has left, Fastify drops a streamed payload without ending the response. So watch `send` too. */
+function watchHandler(request: FastifyRequest, reply: FastifyReply): HandlerState {
+  const handler = watchNodeHandler(request.raw, reply.raw);
+  endAfterCall(handler, reply, "send");
+  return handler;
+}
 
 const EXAMPLE = 'Fastify({ trustProxy: "10.0.0.0/8" })';
 

@@ -144,7 +144,7 @@ export function rateLimitHook<Name extends string>(
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
   return function rateLimited(request, reply, done) {
     const result = guard.decide(request, reply);
-    followResult(result, done, (decision) => onDenied(request, reply, decision, done));
+    followResult(result, done, (decision) => onDenied(request, reply, decision, done), reply.raw);
   };
 }
 

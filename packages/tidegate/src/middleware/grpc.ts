@@ -110,16 +110,16 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     }),
   );
 
-  return ({ path }, transport) => {
-    const decide = guardOf(path);
+  return (method, transport) => {
+    const decide = guardOf(method.path);
     if (decide === undefined) return new ServerInterceptingCall(transport);
-    return interceptCall(path, transport, decide);
+    return interceptCall(method, transport, decide);
   };
 }
 
 /** Decides a call when its metadata arrives. The handler starts only if we pass that metadata on. */
 function interceptCall(
-  path: string,
+  { path, responseStream }: { readonly path: string; readonly responseStream: boolean },
   transport: ServerInterceptingCallInterface,
   decide: CallGuard<GrpcCall, CallAnswer, CallOutcome>,
 ): ServerInterceptingCall {
@@ -144,13 +144,26 @@ function interceptCall(
     }
   };
 
+  // A cancellation destroys the streams of a call, and their handler ends without a sign. Only a handler that has its
+  // whole request and owes a single response will still call back, so only its permit waits for that.
+  const onReceiveHalfClose = (passOn: () => void) => {
+    if (!responseStream) exchange.handler.start();
+    passOn();
+  };
+
   const intercepted = new ServerInterceptingCall(transport, {
-    start: (listen) => listen({ onReceiveMetadata, onCancel }),
+    start: (listen) => listen({ onReceiveMetadata, onReceiveHalfClose, onCancel }),
+    sendMessage(message, send) {
+      // After a cancellation, no status follows the response.
+      exchange.handler.end();
+      send(message);
+    },
     sendStatus(result, send) {
       const trailers = result.metadata?.clone() ?? new Metadata();
       if (call !== undefined) addRateLimitTrailers(trailers, call);
 
       exchange.end({ sent: true, code: result.code });
+      exchange.handler.end();
       send({ ...result, metadata: trailers });
     },
   });

@@ -75,6 +75,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     try {
       const result = await guard.decide(c, exchange);
       if (result === "proceed") {
+        exchange.startHandler();
         await next();
       } else if (result === "gone") {
         c.res = new Response(null, { status: CLIENT_GONE });
@@ -86,6 +87,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     } catch (error) {
       endWithError(c, exchange);
       throw error;
+    } finally {
+      exchange.handler.end();
     }
   };
 }

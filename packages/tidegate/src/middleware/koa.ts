@@ -5,6 +5,7 @@ import type { Decision } from "../decisions/decision.ts";
 import { clientKey, defaultKey, forwardedKey, originBehindAnyProxy } from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
 import { Guard } from "./core/guard.ts";
+import { HandlerState } from "./core/handler-state.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import {
   type CommonOptions,
@@ -36,11 +37,11 @@ export interface RateLimitOptions<Name extends string = string>
   readonly refundWhen?: RefundWhen<(ctx: Context) => boolean, Name>;
 }
 
-/** Koa's context has both the request and the response, so there is no separate response object. */
-const KOA: Framework<Context, undefined> = {
+/** Koa's context has both the request and the response, so the handler's state takes the place of the latter. */
+const KOA: Framework<Context, HandlerState> = {
   extraOptions: [...HEADER_OPTIONS, "trustProxy"],
   clientIp,
-  exchange: (ctx) => watchExchange(ctx.req, ctx.res),
+  exchange: (ctx, handler) => ({ ...watchExchange(ctx.req, ctx.res), watchHandler: () => handler }),
   publish(ctx, _response, decision, headers) {
     ctx.state.rateLimit = decision;
     setHeaders(ctx.res, headers);
@@ -62,11 +63,13 @@ export function rateLimit<Name extends string>(
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
 
   return async function rateLimited(ctx, next) {
-    const result = await guard.decide(ctx, undefined);
+    const handler = new HandlerState();
+    const result = await guard.decide(ctx, handler);
     // The client has disconnected, so there is nobody to answer.
     if (result === "gone") return;
 
     try {
+      handler.start();
       if (result === "proceed") {
         await next();
       } else {
@@ -75,6 +78,8 @@ export function rateLimit<Name extends string>(
     } catch (error) {
       restoreHeadersAtEnd(ctx);
       throw error;
+    } finally {
+      handler.end();
     }
   };
 }

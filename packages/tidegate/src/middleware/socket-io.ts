@@ -158,6 +158,8 @@ export function limitMessages<Name extends string>(
         decide: (exchange) => guardOf(message.event)?.(message, exchange) ?? "proceed",
         deliver(exchange) {
           if (exchange.isWatched) wrapAcknowledgement(packet, exchange);
+          // Socket.IO drops the events of a socket that has disconnected.
+          if (socket.connected) exchange.handler.start();
           next();
         },
         deny: (denied) => sendDenial(message, denied, acknowledge),
@@ -188,6 +190,7 @@ function wrapAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOut
   const original = popAcknowledgement(packet);
   const acknowledge: Acknowledge = (...answers) => {
     exchange.end({ sent: true, answer: answers[0] });
+    exchange.handler.end();
     original?.(...answers);
   };
 

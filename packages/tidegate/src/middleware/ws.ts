@@ -135,11 +135,14 @@ export function limitMessages<Name extends string>(
 
   async function deliver(message: WsMessage, exchange: ManualExchange<WsOutcome>) {
     try {
+      exchange.handler.start();
       await handler(message);
       exchange.end({ sent: true, failed: false });
     } catch (error) {
       exchange.end({ sent: true, failed: true });
       await reportError(options, error, message);
+    } finally {
+      exchange.handler.end();
     }
   }
 

@@ -72,7 +72,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
     testProxies(serve);
     testReplies(serve);
     testWaiting(serve, { isForMessages: name.endsWith("messages") });
-    testEndOfCall(serve);
+    testEndOfCall(serve, { isForConnections: name.endsWith("connections") });
   });
 }
 
@@ -244,8 +244,11 @@ function testWaiting(serve: ServeCalls, { isForMessages }: { isForMessages: bool
 }
 
 /** Permits and refunds are settled when a call ends. */
-function testEndOfCall(serve: ServeCalls): void {
-  it("holds a permit until the call ends or the client disconnects", async (t) => {
+function testEndOfCall(
+  serve: ServeCalls,
+  { isForConnections }: { isForConnections: boolean },
+): void {
+  it("holds a permit until the connection closes, or until the handler of a call ends", async (t) => {
     const gate = createGate();
     const { call, status, store, limiter } = await startServer(
       serve,
@@ -261,6 +264,10 @@ function testEndOfCall(serve: ServeCalls): void {
     assert.equal(await status(), 429);
 
     leaving.disconnect();
+    if (!isForConnections) {
+      assert.equal(await status(), 429);
+      gate.open(0);
+    }
     await store.untilAsked("settle", 1);
     assert.equal(await remaining(limiter, "exports"), 1);
 

@@ -1,6 +1,6 @@
 // The part of the middleware contract about concurrency limits, which runs against every framework. A request holds a
-// *permit* exactly as long as its response takes, however that ends. The policy "exports" has 2 permits, with a ttl of
-// 30 s.
+// *permit* as long as its handler and its response take, however they end. The policy "exports" has 2 permits, with a
+// ttl of 30 s.
 //
 // The store sees a "take" for each request, an "extend" for each renewal, and a "settle" for each release.
 // `store.untilAsked(kind, count)` waits until the store has had that many calls of a kind. A gate keeps each handler
@@ -96,26 +96,75 @@ export function describePermits(serve: Serve): void {
     assert.equal((await next).status, 200);
   });
 
-  it("releases the permit once if the client disconnects", async () => {
+  it("holds the permit after a disconnect until the handler ends, and releases it once", async () => {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);
 
     const leaving = getAndLeave(server);
     await gate.untilBegun(1);
-    assert.equal(await permitsInUse(limiter), 1);
-
     await leaving.disconnect();
+    await server.untilClosed(1);
+    assert.equal(await permitsInUse(limiter), 1);
+    assert.equal(store.count("settle"), 0);
+
+    gate.open(0);
     await store.untilAsked("settle", 1);
     assert.equal(await permitsInUse(limiter), 0);
 
-    // Let the handler of the disconnected client end.
-    gate.open(0);
     const staying = get(server);
     await gate.untilBegun(2);
     gate.open(1);
     await (await staying).text();
     await store.untilAsked("settle", 2);
     assert.equal(store.count("settle"), 2);
+  });
+
+  it("runs no more handlers than there are permits if clients time out and retry", async () => {
+    const gate = createGate();
+    const { server, store } = await serveExports(gate);
+
+    for (const count of [1, 2]) {
+      const leaving = getAndLeave(server);
+      await gate.untilBegun(count);
+      await leaving.disconnect();
+      await server.untilClosed(count);
+    }
+    await assertDeniedForPermits(await get(server));
+    assert.equal(server.handled(), 2);
+
+    gate.open(0);
+    gate.open(1);
+    await store.untilAsked("settle", 2);
+  });
+
+  it("releases the permit one ttl after a disconnect if the handler never ends", async () => {
+    const limits = [concurrency({ limit: 1, ttl: "1s" })];
+    const { limiter, store } = createSetup(undefined, { single: { limits } });
+    const gate = createGate();
+    const guards = [{ limiter, policy: "single", key: byUser }];
+    const server = await serve({ guards, answer: gate.answer });
+
+    const leaving = getAndLeave(server);
+    await gate.untilBegun(1);
+    await leaving.disconnect();
+
+    await store.untilAsked("settle", 1);
+    assert.equal((await limiter.peek({ policy: "single", key: "nobody", cost: 0 })).remaining, 1);
+  });
+
+  it("releases the permit if the client disconnects while a later middleware makes it wait", async () => {
+    const { limiter, store, timer } = createSetup();
+    await limiter.check({ policy: "mail", key: "nobody" });
+    const guards = ["exports", "mail"].map((policy) => ({ limiter, policy, key: byUser }));
+    const server = await serve({ guards });
+
+    const leaving = getAndLeave(server);
+    await timer.untilWaiting(1);
+    await leaving.disconnect();
+
+    await store.untilAsked("settle", 2);
+    assert.equal(await permitsInUse(limiter), 0);
+    assert.equal(server.handled(), 0);
   });
 
   it("releases the permits of all requests of a closed connection", async () => {
@@ -128,6 +177,11 @@ export function describePermits(serve: Serve): void {
     await gate.untilBegun(2);
 
     connection.destroy();
+    await server.untilClosed(1);
+    assert.equal(await permitsInUse(limiter), 2);
+
+    gate.open(0);
+    gate.open(1);
     await store.untilAsked("settle", 2);
     assert.equal(await permitsInUse(limiter), 0);
   });

@@ -1,6 +1,8 @@
 // An exchange is one request with its response, whatever the framework. A middleware must see its end: a waiting
 // request then leaves its queue, a running one releases its concurrency permit, and a refund is decided.
 
+import { HandlerState } from "./handler-state.ts";
+
 export interface Exchange {
   /** The second argument for the application's `refundWhen`. If it is absent, that is the framework's response. */
   readonly outcome?: unknown;
@@ -11,6 +13,8 @@ export interface Exchange {
    * already. Returns a function that cancels the call.
    */
   onceOver(listener: () => void): () => void;
+  /** Returns the state of the handler, which may outlast a disconnect. Call it once, before the handler starts. */
+  watchHandler(): HandlerState;
 }
 
 /** How a request ended. */
@@ -23,6 +27,8 @@ export interface RequestOutcome {
 export class ManualExchange<Result extends RequestOutcome = RequestOutcome> implements Exchange {
   /** Undefined until the exchange is over. */
   outcome: Result | undefined;
+  /** The middleware starts and ends it too. Otherwise, a disconnect releases the permit at once. */
+  readonly handler = new HandlerState();
   /** Created on demand, because most exchanges have no listener. */
   #listeners: Set<() => void> | undefined;
 
@@ -43,6 +49,10 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
       listener();
     }
     return () => this.#listeners?.delete(listener);
+  }
+
+  watchHandler(): HandlerState {
+    return this.handler;
   }
 
   /** Only the first call has an effect. */

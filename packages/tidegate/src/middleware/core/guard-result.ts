@@ -21,6 +21,7 @@ export function followResult(
   result: GuardResult | Promise<GuardResult>,
   next: (error?: Error) => void,
   deny: (decision: Decision) => unknown,
+  response: { destroy(): unknown },
 ): void {
   // The usual case needs no promise.
   if (result === "proceed") {
@@ -31,7 +32,8 @@ export function followResult(
   Promise.resolve(result)
     .then((settled) => {
       if (settled === "proceed") return next();
-      if (settled === "gone") return undefined;
+      // The connection is closed already. This only tells an earlier middleware with a permit that no handler will run.
+      if (settled === "gone") return response.destroy();
       return deny(settled);
     })
     .catch((error) => next(toError(error)));

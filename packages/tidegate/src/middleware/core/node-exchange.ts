@@ -3,6 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { getOrCreate } from "../../platform/collections.ts";
+import { sharedByCopies } from "../../platform/shared-by-copies.ts";
 import type { Exchange } from "./exchange.ts";
 import type { RateLimitHeaders } from "./response/rate-limit-headers.ts";
 
@@ -19,13 +20,23 @@ export function fingerprintOf(req: IncomingMessage, url = req.url): string | und
   return [req.method, url, socket?.remoteAddress, ...rawHeaders].join("\n");
 }
 
+const ownCloseListeners = sharedByCopies("closeListeners", () => new WeakSet<object>());
+
+/** Whether a listener for "close" belongs to one of our middlewares, and not to the application. */
+export function isOwnCloseListener(listener: object): boolean {
+  return ownCloseListeners.has(listener);
+}
+
 /** Returns an object that reports when the response has been sent, or the client has disconnected. */
-export function watchExchange(req: IncomingMessage, res: ServerResponse): Exchange {
+export function watchExchange(
+  req: IncomingMessage,
+  res: ServerResponse,
+): Omit<Exchange, "watchHandler"> {
   const { socket } = req;
   const isOver = () => res.closed || socket?.destroyed === true;
 
   return {
-    abandoned: () => isOver() && !res.writableFinished,
+    abandoned: () => isOver() && (!res.writableFinished || isResetStream(res)),
 
     onceOver(listener) {
       if (isOver()) {
@@ -45,10 +56,16 @@ export function watchExchange(req: IncomingMessage, res: ServerResponse): Exchan
       // The response alone is not enough. Before Node 24, a pipelined response that waits for an earlier one gets no
       // "close" event when its connection closes.
       res.once("close", onClose);
+      ownCloseListeners.add(onClose);
       const stopListeningToSocket = onSocketClose(socket, onClose);
       return stopListening;
     },
   };
+}
+
+/** Under HTTP/2, a response counts as finished even if the client has reset its stream. */
+function isResetStream(res: ServerResponse): boolean {
+  return (res as { stream?: { aborted?: boolean } }).stream?.aborted === true;
 }
 
 /** A connection may carry many pipelined requests, so they share one "close" listener on its socket. */
@@ -65,8 +82,10 @@ function onSocketClose(socket: Socket | undefined, listener: () => void): () => 
 
 function listenForClose(socket: Socket): Set<() => void> {
   const listeners = new Set<() => void>();
-  socket.once("close", () => {
+  const onClose = () => {
     for (const listener of [...listeners]) listener();
-  });
+  };
+  socket.once("close", onClose);
+  ownCloseListeners.add(onClose);
   return listeners;
 }

@@ -1,13 +1,17 @@
 // Decides a request for which a plain check is not enough: it may have to wait in a queue, hold a concurrency permit
 // while it runs, or be refunded afterwards. Such a request keeps a reservation until its response is over.
+// If its client disconnects, it keeps its permits until its handler has ended.
 
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import { holdsNothing, holdsPermits } from "../../decisions/holdings.ts";
 import type { Limiter, Reservation } from "../../limiter.ts";
+import { withResolvers } from "../../platform/es2024.ts";
 import type { QueueHints } from "../../policy/hints.ts";
+import { systemTimer } from "../../runtime/system.ts";
 import { type Charge, requestsOf } from "./charge.ts";
 import type { Exchange } from "./exchange.ts";
+import type { HandlerState } from "./handler-state.ts";
 
 interface ReserveOptions extends QueueHints {
   /** Called when the response is over. Returns for each charge whether its units are refunded. */
@@ -34,9 +38,9 @@ export function reserveUntilOver(
   const decided = new Promise<Decision | "gone">((resolve, reject) => {
     // The limiter keeps a reservation alive only until this callback has finished. So the callback lets the request
     // proceed at once, and then stays pending until the response is over.
-    const proceedAndHold = (reservation: Reservation) => {
-      resolve(reservation);
-      return settleWhenOver(limiter, reservation, exchange, findRefunds);
+    const proceedAndHold = (reservation: Reservation, lost: AbortSignal) => {
+      resolve(exchange.abandoned() ? "gone" : reservation);
+      return settleWhenOver(limiter, reservation, { exchange, findRefunds, lost });
     };
 
     // If the callback never runs, the result is a denial, or the abort by a disconnect.
@@ -48,12 +52,18 @@ export function reserveUntilOver(
   return decided.finally(stopWatching);
 }
 
-/** Settles a reservation at the end of the response. Returns no promise if there will be nothing to settle. */
+interface Ending {
+  readonly exchange: Exchange;
+  readonly findRefunds: ReserveOptions["findRefunds"];
+  /** Aborts if the reservation is lost, or if the limiter closes. */
+  readonly lost: AbortSignal;
+}
+
+/** Settles a reservation at the end of its request. Returns no promise if there will be nothing to settle. */
 function settleWhenOver(
   limiter: Limiter,
   reservation: Reservation,
-  exchange: Exchange,
-  findRefunds: ReserveOptions["findRefunds"],
+  { exchange, findRefunds, lost }: Ending,
 ): Promise<void> | undefined {
   // For example, the key is unlimited, or the store is down and the policy fails open.
   if (holdsNothing(reservation)) return undefined;
@@ -61,19 +71,53 @@ function settleWhenOver(
   const dependsOnEnd = findRefunds !== undefined || holdsPermits(reservation);
   if (!dependsOnEnd) return undefined;
 
+  // If the client has left already, no handler will start.
+  const needsHandler = holdsPermits(reservation) && !exchange.abandoned();
+  const handler = needsHandler ? exchange.watchHandler() : undefined;
+
+  const finish = async () => {
+    // Decide now, because a handler that ends its response after the disconnect makes it look as if it was sent.
+    const refunds = findRefunds?.() ?? [];
+    if (handler !== undefined && exchange.abandoned()) {
+      await untilHandlerEnds(handler, reservation.permitTtlMs, lost);
+    }
+    await settle(limiter, reservation, refunds);
+  };
   return new Promise((resolve) => {
-    exchange.onceOver(() => resolve(settle(limiter, reservation, findRefunds)));
+    exchange.onceOver(() => resolve(finish()));
   });
 }
 
-/** Releases the permits of a reservation, and gives back the units that are refunded. */
+/** Waits for one ttl at most, because a handler may never end, or end without a sign. */
+async function untilHandlerEnds(
+  handler: HandlerState,
+  ttlMs: number,
+  lost: AbortSignal,
+): Promise<void> {
+  if (lost.aborted) return;
+
+  const ended = withResolvers<void>();
+  const stopWaiting = () => ended.resolve();
+  const cancelTimer = systemTimer.after(ttlMs, stopWaiting);
+  lost.addEventListener("abort", stopWaiting);
+  handler.onceEnded(stopWaiting);
+
+  await ended.promise;
+  cancelTimer();
+  lost.removeEventListener("abort", stopWaiting);
+}
+
+/**
+ * Releases the permits of a reservation, and gives back the units that are refunded.
+ * @param refunds for each charge, whether it is refunded; empty if none can be.
+ */
 async function settle(
   limiter: Limiter,
   reservation: Reservation,
-  findRefunds: ReserveOptions["findRefunds"],
+  refunds: readonly boolean[],
 ): Promise<void> {
   // The actual cost for each policy: 0 is a refund, and undefined keeps the reserved cost.
-  const costs = findRefunds?.().map((isRefunded) => (isRefunded ? 0 : undefined)) ?? [];
+  const costs = refunds.map((isRefunded) => (isRefunded ? 0 : undefined));
   const differsByPolicy = new Set(costs).size > 1;
   const actualCost = differsByPolicy ? costs : costs[0];
   if (actualCost === undefined && !holdsPermits(reservation)) return;

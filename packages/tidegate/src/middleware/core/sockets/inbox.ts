@@ -51,7 +51,7 @@ export class Inbox<Result extends RequestOutcome> {
     return true;
   }
 
-  /** Releases the permits and ends the waits of all messages. */
+  /** Ends the waits of all messages. Their permits are released, each as soon as its handler has ended. */
   close(): void {
     for (const exchange of this.#openExchanges) exchange.end(this.#unanswered);
   }

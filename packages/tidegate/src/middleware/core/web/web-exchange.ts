@@ -1,6 +1,7 @@
 // The "exchange" of a standard Request and its Response: it reports when the response has been sent or the client has
 // left, so that the request can leave a queue, release its concurrency permit or be refunded.
 
+import { IS_WORKER } from "../../../platform/node-module.ts";
 import { systemTimer } from "../../../runtime/system.ts";
 import { ManualExchange, type RequestOutcome } from "../exchange.ts";
 import { type Delivery, watchBody } from "./watch-body.ts";
@@ -45,6 +46,11 @@ export class WebExchange extends ManualExchange<WebOutcome> implements Delivery 
       signal.addEventListener("abort", () => this.finish({ sent: false }), { once: true });
     }
     return this;
+  }
+
+  /** Cloudflare cancels the handler of a client that has left, so its permit must not wait for it. */
+  startHandler(): void {
+    if (!IS_WORKER) this.handler.start();
   }
 
   /** Ends the exchange once `response` has been sent. Returns the response to send, which may be a replacement. */

@@ -64,6 +64,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
 
       let response: Response;
       if (result === "proceed") {
+        exchange.startHandler();
         response = await next();
       } else {
         response = (await onDenied?.(request, result, next)) ?? denialResponse(request, result);
@@ -79,6 +80,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       exchange.end({ status: 500, sent: true });
       throw error;
     } finally {
+      exchange.handler.end();
       if (isOutermost) clientByRequest.delete(request);
     }
   };
