@@ -120,9 +120,9 @@ cases:
     - { settle: { used: { tokens: 30 } }, expect: { settled: true } }
     - { check: { policy: tokens, cost: { tokens: 0 } }, expect: { remaining: 70 } }
     - { reserve: { policy: jobs, ttlMs: 90000 }, expect: { allowed: true } }
-    - { check: { policy: jobs }, expect: { allowed: false } }
+    - { peek: { policy: jobs }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: true } }
-    - { check: { policy: jobs }, expect: { allowed: true } }
+    - { peek: { policy: jobs }, expect: { allowed: true } }
     - { reserve: { policy: api, cost: 3 }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: false } }
 
@@ -243,7 +243,7 @@ cases:
     - finish: { job: second }
     - { job: { job: third }, eventually: true, expect: { allowed: true } }
     - finish: { job: third }
-    - { check: { policy: jobs }, eventually: true, expect: { allowed: true } }
+    - { peek: { policy: jobs }, eventually: true, expect: { allowed: true } }
 
   a job states how much longer it may wait:
     - open: { url: [counted] }
@@ -463,7 +463,7 @@ cases:
     - close: { timeoutMs: 200 }
     - { closed: {}, eventually: true, expect: { closed: true } }
     - open: {}
-    - { check: { policy: jobs }, expect: { allowed: true } }
+    - { peek: { policy: jobs }, expect: { allowed: true } }
     - finish: { job: endless }
 
   a job and a response keep their permits beyond the ttl:
@@ -473,11 +473,11 @@ cases:
     - schedule: { job: long, policy: brief }
     - { sent: { method: extend, atLeast: 8 }, eventually: true }
     - { get: {}, expect: { status: 429 } }
-    - { check: { policy: brief }, expect: { allowed: false } }
+    - { peek: { policy: brief }, expect: { allowed: false } }
     - release: {}
     - finish: { job: long }
     - { get: {}, eventually: true, expect: { status: 200 } }
-    - { check: { policy: brief }, eventually: true, expect: { allowed: true } }
+    - { peek: { policy: brief }, eventually: true, expect: { allowed: true } }
 
   a settlement is sent again until the service answers:
     - open: { url: [counted] }
@@ -747,11 +747,11 @@ cases:
     - { check: { policy: tokens, cost: { tokens: 70 } }, expect: { allowed: false, limitName: tokens } }
     - { settle: { used: { tokens: 30 } }, expect: { settled: true } }
     - { check: { policy: tokens, cost: { tokens: 70 } }, expect: { allowed: true } }
-    - { check: { policy: jobs }, times: 2, expect: { allowed: true } }
+    - { peek: { policy: jobs }, times: 2, expect: { allowed: true } }
     - { reserve: { policy: jobs }, expect: { allowed: true, source: fallback } }
-    - { check: { policy: jobs }, expect: { allowed: false } }
+    - { peek: { policy: jobs }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: true } }
-    - { check: { policy: jobs }, expect: { allowed: true } }
+    - { peek: { policy: jobs }, expect: { allowed: true } }
     - { check: { policy: misspelt }, expect: { error: /misspelt/ } }
     - { check: { policy: api, plan: misspelt }, expect: { error: /misspelt/ } }
     - { check: { policy: api, key: "" }, expect: { error: /key/ } }
@@ -854,11 +854,11 @@ cases:
     - { check: { policy: api, key: upgraded }, times: 3 }
     - { check: { policy: api, key: upgraded, plan: pro }, expect: { allowed: true } }
     - { reserve: { policy: jobs }, expect: { allowed: true } }
-    - { check: { policy: jobs }, expect: { allowed: false } }
+    - { peek: { policy: jobs }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: true } }
     - { check: { policy: paced }, eventually: true, expect: { allowed: false } }
     - service: cut
-    - { check: { policy: jobs }, expect: { allowed: true } }
+    - { peek: { policy: jobs }, expect: { allowed: true } }
     - { check: { policy: api, key: refunded }, expect: { allowed: true } }
     - { check: { policy: api, key: cleared }, expect: { allowed: true } }
     - { check: { policy: api, key: pardoned }, expect: { allowed: true } }
@@ -881,9 +881,9 @@ cases:
     - { check: { policy: guarded, key: paying-too-much }, expect: { allowed: false, source: cache } }
     - { check: { policy: guarded }, expect: { allowed: true, source: fallback } }
     - { reserve: { requests: [{ policy: guarded, key: paying }, { policy: jobs }] }, expect: { allowed: true } }
-    - { check: { policy: jobs }, expect: { allowed: false } }
+    - { peek: { policy: jobs }, expect: { allowed: false } }
     - { settle: {}, expect: { settled: true } }
-    - { check: { policy: jobs }, expect: { allowed: true } }
+    - { peek: { policy: jobs }, expect: { allowed: true } }
     - { check: { policy: guarded, key: paying }, expect: { allowed: false, source: fallback, limit: 4 } }
     - { refund: { policy: guarded, key: paying }, expect: { limit: 4, remaining: 1 } }
 
@@ -1032,7 +1032,7 @@ cases:
     - { get: {}, expect: { status: 200 } }
     - { sent: { method: settle }, eventually: true }
     - { get: {}, expect: { status: 429, ratelimit: "/^[^,]*;r=0/" } }
-    - { check: { policy: load, key: 127.0.0.1 }, eventually: true, expect: { remaining: 10 } }
+    - { peek: { policy: load, key: 127.0.0.1 }, eventually: true, expect: { remaining: 10 } }
 
   a middleware gives a caller with an unknown plan the policy's own limits:
     - open: {}

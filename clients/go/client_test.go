@@ -114,7 +114,7 @@ func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
 		service.AwaitSettlement(t)
 	}
 
-	decision, _ := service.Client.Check(t.Context(), request)
+	decision, _ := service.Client.Peek(t.Context(), request)
 	assert.True(t, "Allowed", decision.Allowed)
 	assert.Equal(t, "Source", decision.Source, sourceService)
 }

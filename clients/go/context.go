@@ -2,7 +2,10 @@ package tidegate
 
 // This file has the values that a middleware puts into the context of a request.
 
-import "context"
+import (
+	"context"
+	"fmt"
+)
 
 type decisionKey struct{}
 
@@ -16,16 +19,22 @@ func withDecision(ctx context.Context, decision Decision) context.Context {
 	return context.WithValue(ctx, decisionKey{}, decision)
 }
 
-// A countKey marks the context of a request that a middleware has counted. Clients with the same URLs share counts.
-type countKey struct{ urls, policy, key string }
+// A chargeKey has the decision under which a middleware has allowed and charged the request. An inner middleware with
+// the same charge reuses it, so that one which is mounted twice counts once. Clients with the same URLs share counts.
+type chargeKey struct{ urls, policy, key, plan, cost, limits string }
 
-// markCounted returns a context with a countKey. It warns if an outer middleware has left the same one.
-func markCounted(ctx context.Context, client *Client, policy, key string) context.Context {
-	mark := countKey{urls: client.urls, policy: policy, key: key}
-	if ctx.Value(mark) != nil {
-		client.log.WarnOnce(`The policy "` + policy + `" counted one request twice under the same key, ` +
-			"so callers get half of its limit. The middleware is mounted twice on the path of that request, " +
-			"for instance on the application and on a route: remove one of them, or give each its own policy.")
+func chargeKeyOf(client *Client, request Request) chargeKey {
+	cost := request.Cost
+	if cost == nil {
+		cost = Units(1)
 	}
-	return context.WithValue(ctx, mark, true)
+	// Package fmt prints a map in the order of its keys.
+	return chargeKey{
+		urls:   client.urls,
+		policy: request.Policy,
+		key:    request.Key,
+		plan:   request.Plan,
+		cost:   fmt.Sprint(cost),
+		limits: fmt.Sprint(request.Limits),
+	}
 }

@@ -60,6 +60,8 @@ func (g Guard[R]) MustBeValid() {
 // Serve decides a request, and calls respond with the decision, whether it allows or denies. A request that a leaky
 // bucket delays waits for its turn first. Its permits are held until respond returns or panics.
 //
+// If ctx comes from a call of Serve that has made the same charge, the request is not counted again.
+//
 // If Serve returns an error, it has not called respond. It has logged the error, unless ctx has ended.
 func (g Guard[R]) Serve(
 	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision),
@@ -69,16 +71,38 @@ func (g Guard[R]) Serve(
 		return nil
 	}
 
-	request := g.requestFor(r)
-	reservation, err := g.reserve(ctx, client, request, peer)
-	if err != nil {
+	logFailure := func(err error) error {
 		if ctx.Err() == nil {
 			client.log.ErrorContext(ctx, "The rate limiter failed.", "policy", g.Policy, "error", err)
 		}
 		return err
 	}
-	if request.Cost != Units(0) {
-		ctx = markCounted(ctx, client, g.Policy, reservation.Key)
+
+	request := g.requestFor(r)
+	isProxy := false
+	if request.Key == "" {
+		var err error
+		if request.Key, isProxy, err = g.addressKey(client, peer); err != nil {
+			return logFailure(err)
+		}
+	}
+
+	charge := chargeKeyOf(client, request)
+	if earlier, ok := ctx.Value(charge).(Decision); ok {
+		earlier.Headers = nil // the outer middleware has added them
+		respond(ctx, earlier)
+		return nil
+	}
+
+	reservation, err := reserveUnderKnownPlan(ctx, client, request)
+	if err != nil {
+		return logFailure(err)
+	}
+	if isProxy && !reservation.Allowed {
+		client.log.WarnThrottled(warnProxyDenied)
+	}
+	if reservation.Allowed && request.Cost != Units(0) {
+		ctx = context.WithValue(ctx, charge, reservation.Decision)
 	}
 
 	work := func() error {

@@ -18,17 +18,9 @@ const (
 		"In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
 )
 
-func (g Guard[R]) reserve(ctx context.Context, client *Client, request Request, peer Peer) (*Reservation, error) {
-	if request.Key != "" {
-		return reserveUnderKnownPlan(ctx, client, request)
-	}
-	return g.reserveByAddress(ctx, client, request, peer)
-}
-
-// reserveByAddress uses the caller's IP address as the key, and warns of signs of a misconfigured proxy.
-func (g Guard[R]) reserveByAddress(
-	ctx context.Context, client *Client, request Request, peer Peer,
-) (*Reservation, error) {
+// addressKey derives a key from the caller's IP address, and reports whether that is the address of a trusted proxy.
+// It warns of a proxy that is not trusted.
+func (g Guard[R]) addressKey(client *Client, peer Peer) (key string, isProxy bool, err error) {
 	origin := clientip.Peer(peer)
 	proxies := clientip.Proxies{Count: g.TrustProxy, Ranges: g.TrustedProxies}
 	address, isProxy := origin.Client(proxies)
@@ -38,16 +30,10 @@ func (g Guard[R]) reserveByAddress(
 
 	key, ok := clientip.Key(address, cmp.Or(g.IPv6Prefix, defaultIPv6Prefix))
 	if !ok {
-		return nil, invalidf("key must come from an IPv4 or IPv6 address, got %.60q; behind a proxy, set TrustProxy; "+
-			"without an IP address, set Key", address)
+		return "", false, invalidf("key must come from an IPv4 or IPv6 address, got %.60q; "+
+			"behind a proxy, set TrustProxy; without an IP address, set Key", address)
 	}
-
-	request.Key = key
-	reservation, err := reserveUnderKnownPlan(ctx, client, request)
-	if err == nil && isProxy && !reservation.Allowed {
-		client.log.WarnThrottled(warnProxyDenied)
-	}
-	return reservation, err
+	return key, isProxy, nil
 }
 
 // reserveUnderKnownPlan replaces a plan that does not exist by the policy's default limits, so that its callers are

@@ -118,30 +118,37 @@ func TestTheHeaderOfAPublicPeerIsIgnored(t *testing.T) {
 	}
 }
 
-func TestARequestThatCountsTwiceCausesOneWarning(t *testing.T) {
-	free := func(*http.Request) tidegate.Cost { return tidegate.Units(0) }
-	oneToken := func(*http.Request) tidegate.Cost { return tidegate.ByUnit{"tokens": 1} }
-	outer := tidegate.MiddlewareOptions{Policy: "llm"}
-
+func TestAMiddlewareThatIsMountedTwiceCountsOnce(t *testing.T) {
+	tokens := func(n int64) func(*http.Request) tidegate.Cost {
+		return func(*http.Request) tidegate.Cost { return tidegate.ByUnit{"tokens": n} }
+	}
 	tests := []struct {
-		name         string
-		inner        tidegate.MiddlewareOptions
-		wantWarnings int
+		name        string
+		innerTokens int64
+		wantUsed    int64
+		wantHeaders int
 	}{
-		{
-			name:         "the inner middleware charges the same policy and key",
-			inner:        tidegate.MiddlewareOptions{Policy: "llm", Cost: oneToken},
-			wantWarnings: 1,
-		},
-		{name: "it has another key", inner: tidegate.MiddlewareOptions{Policy: "llm", Key: newKey}},
-		{name: "it has another policy", inner: tidegate.MiddlewareOptions{Policy: "jobs"}},
-		{name: "it charges nothing", inner: tidegate.MiddlewareOptions{Policy: "llm", Cost: free}},
+		{name: "the inner middleware has the same cost", innerTokens: 100, wantUsed: 100, wantHeaders: 1},
+		{name: "it has another cost", innerTokens: 200, wantUsed: 300, wantHeaders: 2},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			log := logAfterTwoRequests(t, "", test.inner, outer)
+			client := testservice.Start(t).Client
+			key := rand.Text()
+			limit := func(n int64) func(http.Handler) http.Handler {
+				sameKey := func(*http.Request) string { return key }
+				return client.Middleware(tidegate.MiddlewareOptions{Policy: "llm", Key: sameKey, Cost: tokens(n)})
+			}
+			var decision tidegate.Decision
+			handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				decision, _ = tidegate.FromContext(r.Context())
+			})
+			response := httptest.NewRecorder()
 
-			assert.Equal(t, "warnings", strings.Count(log, "counted one request twice"), test.wantWarnings)
+			limit(100)(limit(test.innerTokens)(handler)).ServeHTTP(response, httptest.NewRequest("GET", "/", nil))
+
+			assert.Equal(t, "used", decision.Limit-decision.Remaining, test.wantUsed)
+			assert.Equal(t, "headers", len(response.Header().Values("RateLimit")), test.wantHeaders)
 		})
 	}
 }

@@ -125,6 +125,6 @@ func TestAWrongSettlementThatIsSentAgainStillReleasesItsPermit(t *testing.T) {
 	assert.True(t, "Pending", receipt.Pending)
 
 	service.Client.Close(ctx) // sends the settlement again
-	decision, _ := service.Client.Check(ctx, request)
+	decision, _ := service.Client.Peek(ctx, request)
 	assert.True(t, "permit is free", decision.Allowed)
 }

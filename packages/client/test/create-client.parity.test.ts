@@ -74,7 +74,7 @@ const SCENARIOS: Record<string, Scenario> = {
   "a reset": async (limiter) => [await limiter.reset(API)],
   "scheduled work": async (limiter) => [
     (await limiter.schedule(API)).remaining,
-    (await limiter.schedule(JOB, async () => (await limiter.check(JOB)).allowed)).allowed,
+    (await limiter.schedule(JOB, async () => (await limiter.peek(JOB)).allowed)).allowed,
   ],
   "a reservation of a list": async (limiter) => [
     JSON.stringify(await limiter.reserve([AI, JOB], { id: "b" })),

@@ -83,7 +83,10 @@ test("close() gives a pending settlement a last try", async (t) => {
   network.isDown = false;
   await client.close();
 
-  assert.equal(await decide(connect(t, { url }), JOB), "local allows");
+  assert.partialDeepStrictEqual(await connect(t, { url }).peek(JOB), {
+    source: "local",
+    allowed: true,
+  });
 });
 
 for (const { onServiceFailure, source, returnsUnits } of [

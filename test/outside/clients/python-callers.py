@@ -54,7 +54,6 @@ def build_django(outer, inner, peer):
 
 FRAMEWORKS = build_fastapi, build_flask, build_django
 PEERS = (f"10.1.0.{number}" for number in range(1, 255))
-PRO_PLAN = {"policy": "api", "plan": lambda _: "pro"}
 SKIPPED = {"policy": "api", "skip": lambda _: True}
 
 
@@ -102,17 +101,22 @@ class Callers(unittest.TestCase):
 
                     self.assertEqual((statuses[0], statuses[-1]), (200, 429))
 
-    def test_a_request_that_counts_twice_causes_one_warning(self):
-        for inner, warning_count in (
-            # The inner limit has the same policy and key as the outer one.
-            (PRO_PLAN, 1),
-            # It has another key, costs nothing, has another policy, or is skipped.
-            (PRO_PLAN | {"key": lambda _: uuid4()}, 0),
-            (PRO_PLAN | {"cost": 0}, 0),
-            ({"policy": "llm"}, 0),
-            (SKIPPED, 0),
-        ):
-            self.assert_warnings('"api" counted one request twice', warning_count, PRO_PLAN, inner)
+    def test_a_limit_that_is_mounted_twice_counts_once(self):
+        for build in FRAMEWORKS:
+            with self.subTest(build.__name__):
+                send = build({"policy": "api"}, {"policy": "api"}, next(PEERS))
+
+                responses = [send({}) for _ in range(4)]
+
+                self.assertEqual([response.status_code for response in responses], [200, 200, 200, 429])
+                self.assertRegex(responses[0].headers["RateLimit"], r'^"api";r=2;t=\d+$')
+
+    def test_an_inner_limit_with_another_cost_counts_too(self):
+        for build in FRAMEWORKS:
+            with self.subTest(build.__name__):
+                send = build({"policy": "api"}, {"policy": "api", "cost": 2}, next(PEERS))
+
+                self.assertEqual([send({}).status_code for _ in range(2)], [200, 429])
 
     def test_an_empty_key_is_the_address_and_a_uuid_is_its_text(self):
         client = Client(URL, timeout=20)

@@ -63,7 +63,7 @@ class Frameworks(unittest.TestCase):
             body.close()
 
             self.assertEqual(status, expected)
-            self.assertTrue(client.check("jobs", route), "the permit is free again")
+            self.assertTrue(client.peek("jobs", route), "the permit is free again")
 
     def test_flask_holds_the_permit_while_it_sends_a_file(self):
         app = Flask(__name__)
@@ -77,10 +77,10 @@ class Frameworks(unittest.TestCase):
 
             # A release that is too early would come from the client's thread.
             time.sleep(0.2)
-            self.assertFalse(client.check("jobs", "file"))
+            self.assertFalse(client.peek("jobs", "file"))
 
             body.close()
-            self.assertTrue(client.check("jobs", "file"))
+            self.assertTrue(client.peek("jobs", "file"))
 
     def test_a_browser_gets_a_page_and_a_key_may_be_a_number(self):
         flask_app = Flask(__name__)

@@ -74,14 +74,14 @@ class Calls(unittest.TestCase):
     def test_a_block_releases_its_permit_however_it_ends(self):
         with self.client.reserve("jobs", "a") as reservation:
             self.assertTrue(reservation)
-            self.assertFalse(self.client.check("jobs", "a"))
+            self.assertFalse(self.client.peek("jobs", "a"))
 
         for wrong in {"used": -1}, {"used": [1, 1]}:
             with self.assertRaises(TidegateError), self.client.reserve("jobs", "a") as reservation:
                 self.assertTrue(reservation)
                 self.client.settle(reservation, **wrong)
 
-        self.assertTrue(self.client.check("jobs", "a"))
+        self.assertTrue(self.client.peek("jobs", "a"))
 
     def test_a_decorator_that_is_built_before_a_fork_uses_the_core_of_the_child(self):
         client = AsyncClient(URL, timeout=20)
@@ -369,14 +369,14 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
             task = asyncio.create_task(work(key))
             await (entered.wait() if key == "in the block" else asyncio.sleep(0))
             # Waits until the permit is taken.
-            while Calls.client.check("jobs", key):
+            while Calls.client.peek("jobs", key):
                 pass
 
             task.cancel()
 
             # Waits until it is free again.
             async with asyncio.timeout(30):
-                while not await self.client.check("jobs", key):
+                while not await self.client.peek("jobs", key):
                     pass
 
     async def test_functions_may_be_async(self):

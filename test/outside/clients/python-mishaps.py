@@ -61,7 +61,7 @@ class Mishaps(unittest.TestCase):
         with client.reserve("jobs", "json") as reservation:
             self.assertRaises(TidegateError, client.settle, reservation, used=math.nan)
 
-        decision = client.check("jobs", "json")
+        decision = client.peek("jobs", "json")
         self.assertIs(decision.allowed, True)
         self.assertEqual(decision.source, "local")
 
@@ -76,7 +76,7 @@ class Mishaps(unittest.TestCase):
             self.assertRaises(KeyboardInterrupt, victim.settle, reservation)
         victim.close()
 
-        self.assertTrue(client.check("jobs", "interrupted"))
+        self.assertTrue(client.peek("jobs", "interrupted"))
 
     def test_a_forked_worker_that_is_terminated_releases_its_permit(self):
         def before_work(victim):
@@ -95,7 +95,7 @@ class Mishaps(unittest.TestCase):
             # Such a worker ends before the thread of the keeper runs again.
             with self.subTest(work.__name__), mock.patch("tidegate_client._reservations.keeper.Keeper._run"):
                 self.assertRaises(SystemExit, work, Client(URL, timeout=20))
-                self.assertTrue(client.check("jobs", "terminated"))
+                self.assertTrue(client.peek("jobs", "terminated"))
 
     def test_a_job_behind_an_older_one_rests_but_not_beyond_max_wait(self):
         victim = Client(URL, timeout=20)
@@ -121,8 +121,8 @@ class Mishaps(unittest.TestCase):
         victim = Client(URL, timeout=20)
         with victim.schedule("jobs", "closing"):
             victim.close(0)
-            self.assertFalse(client.check("jobs", "closing"))
-        self.assertTrue(client.check("jobs", "closing"))
+            self.assertFalse(client.peek("jobs", "closing"))
+        self.assertTrue(client.peek("jobs", "closing"))
 
     def test_a_wrong_settlement_that_is_sent_again_still_releases_its_permit(self):
         victim = Client(URL, timeout=20)
@@ -145,7 +145,7 @@ class Mishaps(unittest.TestCase):
 
         subprocess.run([sys.executable, "-c", program], check=True)
 
-        self.assertTrue(client.check("jobs", "exit"))
+        self.assertTrue(client.peek("jobs", "exit"))
 
     def test_the_end_of_a_child_of_multiprocessing_sends_a_pending_settlement(self):
         def work():
@@ -159,7 +159,7 @@ class Mishaps(unittest.TestCase):
         child.join()
 
         self.assertEqual(child.exitcode, 0)
-        self.assertIs(client.check("jobs", "child").allowed, True)
+        self.assertIs(client.peek("jobs", "child").allowed, True)
 
     def test_a_generator_may_be_collected_while_the_client_has_a_lock(self):
         def stream():
@@ -203,7 +203,7 @@ class Mishaps(unittest.TestCase):
         with victim.reserve(requests) as reservation:
             victim.settle(reservation, [1])
 
-        self.assertTrue(victim.check("jobs", "short"))
+        self.assertTrue(victim.peek("jobs", "short"))
 
     def test_a_client_that_is_dropped_closes_its_connections(self):
         victim = Client(URL, timeout=20)

@@ -36,12 +36,12 @@ class RateLimitMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         call = None
         if scope["type"] == "http":
-            call = await self._guard.build_call_async(scope, Origin.from_scope(scope), scope)
+            call = await self._guard.build_call_async(scope, Origin.from_scope(scope))
         if call is None:
             await self._app(scope, receive, send)
             return
 
-        decision = await self._guard.decide_async(call)
+        decision = await self._guard.decide_async(call, scope)
         scope.setdefault("state", {})["rate_limit"] = decision
         if not decision.allowed:
             await _send_denial(scope, send, decision)

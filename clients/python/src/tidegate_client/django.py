@@ -13,7 +13,7 @@ from ._client import Client
 from ._middleware.allowed_request import AllowedRequest
 from ._middleware.denial import build_denial
 from ._middleware.django_response import settle_after_response
-from ._middleware.guard import Guard, validate_client
+from ._middleware.guard import Environ, Guard, validate_client
 from ._middleware.options import Options, find_async_options
 from ._middleware.origin import Origin
 from ._requests import Json
@@ -57,7 +57,7 @@ def _limit_sync(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callable
         if call is None:
             return view(request, *args, **kwargs)
 
-        decision = guard.decide(call)
+        decision = guard.decide(call, _environ_of(request))
         _expose_decision(request, decision)
         if not decision.allowed:
             return _denial_response(request, decision)
@@ -81,7 +81,7 @@ def _limit_async(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callabl
         if call is None:
             return await view(request, *args, **kwargs)
 
-        decision = await guard.decide_async(call)
+        decision = await guard.decide_async(call, _environ_of(request))
         _expose_decision(request, decision)
         if not decision.allowed:
             return _denial_response(request, decision)
@@ -98,9 +98,13 @@ def _limit_async(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callabl
 
 
 def _build_call(guard: Guard[HttpRequest], request: HttpRequest) -> Json | None:
+    return guard.build_call(request, Origin.from_environ(request.META))
+
+
+def _environ_of(request: HttpRequest) -> Environ:
     # Under ASGI, a middleware around Django has the scope, and not META.
-    environ = getattr(request, "scope", request.META)
-    return guard.build_call(request, Origin.from_environ(request.META), environ)
+    environ: Environ = getattr(request, "scope", request.META)
+    return environ
 
 
 def _expose_decision(request: HttpRequest, decision: Decision) -> None:

@@ -48,12 +48,12 @@ def rate_limit(
     async def dependency(request: HTTPConnection, response: Response) -> AsyncIterator[Decision | None]:
         call = None
         if isinstance(request, Request):
-            call = await guard.build_call_async(request, Origin.from_scope(request.scope), request.scope)
+            call = await guard.build_call_async(request, Origin.from_scope(request.scope))
         if call is None:
             yield None
             return
 
-        decision = await guard.decide_async(call)
+        decision = await guard.decide_async(call, request.scope)
         if not decision.allowed:
             request.state.rate_limit = decision
             raise DeniedError(decision)

@@ -33,11 +33,11 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
     def limit() -> Response | None:
         if _is_automatic_preflight():
             return None
-        call = guard.build_call(request, Origin.from_environ(request.environ), request.environ)
+        call = guard.build_call(request, Origin.from_environ(request.environ))
         if call is None:
             return None
 
-        decision = guard.decide(call)
+        decision = guard.decide(call, request.environ)
         g.rate_limit = decision
         if not decision.allowed:
             denial = build_denial(decision, request.headers.get("accept", ""))

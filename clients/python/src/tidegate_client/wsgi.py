@@ -29,11 +29,11 @@ class RateLimitMiddleware:
             raise TypeError(f"{names[0]} must be a function that is not async under WSGI")
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        call = self._guard.build_call(environ, Origin.from_environ(environ), environ)
+        call = self._guard.build_call(environ, Origin.from_environ(environ))
         if call is None:
             return self._app(environ, start_response)
 
-        decision = self._guard.decide(call)
+        decision = self._guard.decide(call, environ)
         environ["tidegate.rate_limit"] = decision
         if not decision.allowed:
             denial = build_denial(decision, environ.get("HTTP_ACCEPT", ""))

@@ -7,7 +7,6 @@ import type { Warning } from "./warnings.ts";
 
 /** Codes of the warnings. docs/troubleshooting.md explains each. */
 export type MisuseCode =
-  | "TIDEGATE_COUNTED_TWICE"
   | "TIDEGATE_CREATED_PER_REQUEST"
   | "TIDEGATE_REFUND_WHEN"
   | "TIDEGATE_UNKNOWN_PLAN"

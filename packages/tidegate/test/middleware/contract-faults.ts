@@ -12,12 +12,12 @@ import { it } from "vitest";
 import {
   byUser,
   createSetup,
-  createWarningLog,
   fail,
   type GuardOptions,
   get,
   readDecision,
   readFailure,
+  remaining,
   type Serve,
   statusOf,
 } from "./contract-setup.ts";
@@ -235,38 +235,64 @@ function describeStoreFailures(serve: Serve, problemType: string): void {
 }
 
 function describeDoubleCounting(serve: Serve): void {
-  it("warns once if a request is counted twice under one key", async () => {
+  it("counts a request once if the middleware is mounted twice", async () => {
     const { limiter } = createSetup();
-    const { codes, messages, onWarning } = createWarningLog();
-    const guard = { limiter, policy: "api", key: byUser, onWarning };
+    const guard = { limiter, policy: "api", key: byUser, onWarning: fail };
     const server = await serve({ guards: [guard, guard] });
 
     const response = await get(server);
-    assert.equal(response.status, 200);
     assert.equal(response.headers.get("ratelimit-policy"), '"api";q=3;w=30');
-    assert.equal(response.headers.get("ratelimit"), '"api";r=1;t=10');
+    assert.equal(response.headers.get("ratelimit"), '"api";r=2;t=10');
+    assert.equal((await readDecision(response)).remaining, 2);
 
-    await get(server);
-    assert.deepEqual(codes, ["TIDEGATE_COUNTED_TWICE"]);
-    assert.match(messages[0]!, /"api".*mounted twice.*remove one/s);
+    for (const status of [200, 200, 429]) assert.equal(await statusOf(server), status);
   });
 
-  it("does not warn about different keys, different policies or peeks", async () => {
+  it("takes one permit if the middleware is mounted twice", async () => {
+    const { limiter, store } = createSetup();
+    const guard = { limiter, policy: "exports", key: byUser, cost: 2 };
+    const server = await serve({ guards: [guard, guard] });
+
+    assert.equal(await statusOf(server), 200);
+    assert.equal(store.count("take"), 1);
+  });
+
+  it("charges only those policies of a list that no earlier middleware has charged", async () => {
     const { limiter } = createSetup();
-    const { codes, onWarning } = createWarningLog();
-    const guard = { limiter, policy: "api", key: byUser, onWarning };
+    const guard = { limiter, policy: "api", key: byUser };
+    const list = { limiter, policy: ["api", "login"], key: { api: byUser, login: byUser } };
+    const server = await serve({ guards: [guard, list] });
+
+    assert.equal(await statusOf(server), 200);
+    assert.equal(await remaining(limiter, "api"), 2);
+    assert.equal(await remaining(limiter, "login"), 1);
+  });
+
+  it("denies again if an earlier middleware has let a denied request proceed", async () => {
+    const guard = { limiter: createSetup().limiter, policy: "api", key: byUser, cost: 4 };
+    const server = await serve({ guards: [{ ...guard, onDenied: "pass" }, guard] });
+
+    assert.equal(await statusOf(server), 429);
+  });
+
+  it("charges again for another key, policy, cost or limiter", async () => {
+    const { limiter } = createSetup();
+    const guard = { limiter, policy: "api", key: byUser };
     const otherLimiter = createSetup().limiter;
     const server = await serve({
       guards: [
         guard,
         { ...guard, key: () => "someone else" },
-        { ...guard, policy: "both" },
-        { ...guard, cost: 0 },
+        { ...guard, policy: "login" },
+        { ...guard, cost: 2 },
         { ...guard, limiter: otherLimiter },
       ],
     });
 
     assert.equal(await statusOf(server), 200);
-    assert.deepEqual(codes, []);
+    assert.equal(await remaining(limiter, "api", "someone else"), 2);
+    assert.equal(await remaining(limiter, "login"), 1);
+    assert.equal(await remaining(limiter, "api"), 0);
+    assert.equal(await remaining(otherLimiter, "api"), 2);
   });
 }

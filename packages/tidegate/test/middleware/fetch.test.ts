@@ -66,6 +66,22 @@ describe("withRateLimit", () => {
     for (const { store } of [cancelled, failed, unread, head]) await store.untilAsked("settle", 1);
   });
 
+  it("counts each call if one Request is sent several times at once", async () => {
+    const { limiter } = createSetup();
+    const handler = withRateLimit(() => new Response(), { limiter, policy: "api", key });
+
+    const responses = await Promise.all(
+      Array(4)
+        .fill(request())
+        .map((same) => handler(same)),
+    );
+
+    assert.deepEqual(
+      responses.map(({ status }) => status),
+      [200, 200, 200, 429],
+    );
+  });
+
   it("adds headers to an immutable response, also if one Request is sent twice", async () => {
     const { limiter } = createSetup();
     const handler = withRateLimit(() => Response.redirect("http://shop.example/new"), {

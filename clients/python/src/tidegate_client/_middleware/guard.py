@@ -4,6 +4,7 @@ A middleware first builds the call to the service, which runs the application's 
 """
 
 from collections.abc import MutableMapping, Sequence
+from dataclasses import replace
 from typing import Any, Generic, TypeVar
 
 from .._client import Client, runtime_of
@@ -18,11 +19,8 @@ R = TypeVar("R")
 Environ = MutableMapping[str, Any]
 """The WSGI environ or the ASGI scope of a request. All middlewares on its path share it."""
 
-COUNTED_TWICE = (
-    'The policy "{}" counted one request twice under the same key, so callers get half of its limit. '
-    "The middleware is mounted twice on the path of that request, for instance on the application and on a route: "
-    "remove one of them, or give each its own policy."
-)
+PAID_CALLS = "tidegate.paid_calls"
+"""The entry of the environ with the calls that the service has allowed for this request, and their decisions."""
 
 
 class Guard(Generic[R]):
@@ -53,49 +51,54 @@ class Guard(Generic[R]):
             key=key, cost=cost if callable(cost) else lambda _: cost, plan=plan, limits=limits, skip=skip
         )
 
-    def build_call(self, request: R, origin: Origin, environ: Environ) -> Json | None:
+    def build_call(self, request: R, origin: Origin) -> Json | None:
         """Return the JSON of the call to the service, or None if the request is skipped."""
         fields = self._functions.evaluate(request)
-        return None if fields is None else self._build_and_record_call(fields, origin, environ)
+        return None if fields is None else self._build_body(fields, origin)
 
-    async def build_call_async(self, request: R, origin: Origin, environ: Environ) -> Json | None:
+    async def build_call_async(self, request: R, origin: Origin) -> Json | None:
         """Like build_call(), but await the results of async options."""
         fields = await self._functions.evaluate_async(request)
-        return None if fields is None else self._build_and_record_call(fields, origin, environ)
+        return None if fields is None else self._build_body(fields, origin)
 
-    def decide(self, call: Json) -> Decision:
+    def decide(self, call: Json, environ: Environ) -> Decision:
         """Send a call. If the request is allowed, the middleware must settle the decision after its response."""
-        decision = self._runtime.core.guard(call)
-        self._address_keys.warn_if_proxy_denied(decision)
-        return decision
+        earlier = self._find_earlier_decision(call, environ)
+        if earlier is not None:
+            return earlier
+        return self._record(call, self._runtime.core.guard(call), environ)
 
-    async def decide_async(self, call: Json) -> Decision:
+    async def decide_async(self, call: Json, environ: Environ) -> Decision:
         """Like decide(), for asyncio."""
-        decision = await self._runtime.async_core.guard(call)
-        self._address_keys.warn_if_proxy_denied(decision)
-        return decision
+        earlier = self._find_earlier_decision(call, environ)
+        if earlier is not None:
+            return earlier
+        return self._record(call, await self._runtime.async_core.guard(call), environ)
 
-    def _build_and_record_call(self, fields: Json, origin: Origin, environ: Environ) -> Json:
+    def _build_body(self, fields: Json, origin: Origin) -> Json:
         """`fields` are the key, cost, plan and limits that the options have chosen for the request."""
         key = fields.pop("key")
         if key is None or key == "":
             key = self._address_keys.resolve(origin)
         elif type(key) is int:  # isinstance() would accept True
             key = str(key)
+        return build_body(self._policy, key, fields)
 
-        call = build_body(self._policy, key, fields)
-        if call.get("cost") != 0:
-            self._mark_as_counted(environ, call["key"])
-        return call
+    def _find_earlier_decision(self, call: Json, environ: Environ) -> Decision | None:
+        """Return the decision of an earlier middleware that has made the same call, as if one is mounted twice."""
+        for urls, paid_call, decision in environ.get(PAID_CALLS, ()):
+            # Two clients with the same URLs share their counters.
+            if urls == self._runtime.urls and paid_call == call:
+                # The earlier middleware adds the headers, waits for the delay, and settles.
+                repeated: Decision = replace(decision, headers={}, delay=0, _handle=None)
+                return repeated
+        return None
 
-    def _mark_as_counted(self, environ: Environ, key: str) -> None:
-        """Note in the request which counter it is charged to. Warn if another middleware has charged the same."""
-        # Two clients with the same URLs share their counters.
-        counter = self._runtime.urls, self._policy, key
-        earlier_counters = environ.get("tidegate.counts", ())
-        if counter in earlier_counters:
-            self._runtime.warn_once(COUNTED_TWICE.format(self._policy))
-        environ["tidegate.counts"] = (*earlier_counters, counter)
+    def _record(self, call: Json, decision: Decision, environ: Environ) -> Decision:
+        self._address_keys.warn_if_proxy_denied(decision)
+        if decision.allowed and call.get("cost") != 0:
+            environ[PAID_CALLS] = (*environ.get(PAID_CALLS, ()), (self._runtime.urls, call, decision))
+        return decision
 
 
 def validate_client(client: object, expected: type) -> None:

@@ -8,10 +8,10 @@ import type { CheckOptions, Requests } from "../../limiter.ts";
 import type { QueueHints } from "../../policy/hints.ts";
 import { requestError, validateId } from "../../policy/request.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
-import { hasOnlyPermits, withoutUnit } from "../../ports/parts.ts";
 import type { CallPart, Part } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
+import { rejectCheckOfPermits, rejectCostWithoutUnit } from "../requests/uncounted-requests.ts";
 import { reportDecision } from "./report-decision.ts";
 import { take, takeNow } from "./take.ts";
 
@@ -22,14 +22,8 @@ export function createCheckList(
   hints?: QueueHints,
 ): PartList {
   const list = createParts(context, requests, hints);
-
-  const first = list.parts[0];
-  if (first !== undefined && list.parts.every(needsOnlyPermits)) {
-    const message =
-      `A check of policy ${withoutUnit(first.policy.name)} limits nothing by itself: the policy has ` +
-      "only concurrency limits, and a check holds no permit. Use schedule(), or reserve() and settle().";
-    context.warn({ code: "TIDEGATE_NO_PERMIT_HELD", message });
-  }
+  rejectCostWithoutUnit(list);
+  rejectCheckOfPermits(list);
   return list;
 }
 
@@ -92,8 +86,4 @@ function isReadOnly(parts: readonly Part[]): boolean {
 
 function longestIdTtlUs(parts: readonly CallPart[]): number {
   return parts.reduce((longest, { policy }) => Math.max(longest, policy.idTtlUs), 0);
-}
-
-function needsOnlyPermits({ policy, cost }: Part): boolean {
-  return cost > 0 && hasOnlyPermits(policy);
 }

@@ -7,7 +7,6 @@ import type { Cost } from "../../limiter.ts";
 import { didYouMean, joinWords } from "../../options/options.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { requestError } from "../../policy/request.ts";
-import type { CallContext } from "../call-context.ts";
 import type { Resolved } from "./resolve-request.ts";
 
 /**
@@ -31,26 +30,6 @@ export function rejectMisspeltUnit(
 
   const needed = namedUnitsOf(policies);
   throw requestError(field, `given in ${joinWords(needed)}`, unknown, didYouMean(unknown, needed));
-}
-
-/** Warns if the first request has a cost by unit, although no policy of the call has any unit. */
-export function warnIfNoUnit({ warn }: CallContext, requests: readonly Resolved[]): void {
-  const { request, entry } = requests[0]!;
-  if (typeof request.cost !== "object" || requests.some(knowsAnyUnit)) return;
-
-  const message =
-    `A request for policy ${entry.name} has a cost by unit, but none of its limits has a unit, so it is charged ` +
-    'a cost of 1. Set the unit on the limit, as in unit: "tokens", or pass a number.';
-  warn({ code: "TIDEGATE_NO_UNIT", message });
-}
-
-function knowsAnyUnit(resolved: Resolved): boolean {
-  // The first test is only a shortcut, which usually saves building the whole list.
-  return resolved.target.limits.policies.some(hasUnit) || listKnownUnits(resolved).length > 0;
-}
-
-function hasUnit({ unit }: Policy): boolean {
-  return unit !== undefined;
 }
 
 /** Returns the units of the request's limits, and those of the other plans and overrides of its policy. */

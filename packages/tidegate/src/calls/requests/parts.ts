@@ -23,7 +23,7 @@ import {
 import { nameOfPart } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
-import { rejectMisspeltUnit, warnIfNoUnit } from "./cost-units.ts";
+import { rejectMisspeltUnit } from "./cost-units.ts";
 import { type Resolved, resolve } from "./resolve-request.ts";
 
 /** Up to this length of a list, a linear search for a part is faster than a map. */
@@ -57,8 +57,6 @@ export function createParts(
   } else {
     add(requests);
   }
-
-  warnIfNoUnit(context, list.requests);
   return list;
 }
 

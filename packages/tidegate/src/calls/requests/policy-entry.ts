@@ -10,6 +10,7 @@ import type { OverrideTable } from "../../policy/overrides/override-table.ts";
 import { createChooser, limitSetsOf, type Plans } from "../../policy/plans.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { CoordinationName, PolicyOptions } from "../../policy/policy-options.ts";
+import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { PolicyStore } from "../../ports/store.ts";
 import { type CountedTarget, targetWithoutOverride } from "./target.ts";
 
@@ -37,6 +38,10 @@ export interface PolicyEntry extends EntrySource {
    * from the policy, a plan, an override or an earlier version.
    */
   readonly units: ReadonlyMap<string, Policy>;
+  /** Whether a limit of this version has a unit: one of the policy itself, of a plan or of an override. */
+  readonly hasUnits: boolean;
+  /** Whether an earlier version had other limits than concurrency limits, so that callers may rely on `check`. */
+  readonly hadRateLimits: boolean;
   /**
    * Returns the limits of a request that names a plan or brings its own.
    * @throws TidegateError INVALID_REQUEST
@@ -56,11 +61,8 @@ export function createEntry(
 
   // Keys may still have counts in the units of the replaced entry, unless the policy has moved to another store.
   const earlierUnits = replaced?.store === store ? replaced.units.values() : [];
-  const units = firstBySuffix([
-    ...limitSetsOf(limits, plans).flatMap(({ policies }) => policies),
-    ...overrides.units.values(),
-    ...earlierUnits,
-  ]);
+  const current = [...listPolicies(compiled), ...overrides.units.values()];
+  const units = firstBySuffix([...current, ...earlierUnits]);
 
   return {
     name: limits.base.name,
@@ -71,11 +73,25 @@ export function createEntry(
     store,
     coordination,
     units,
+    hasUnits: countsUnits(current),
+    hadRateLimits: replaced !== undefined && hasEverHadRateLimits(replaced),
     plans,
     choose,
     written,
     compiled,
   };
+}
+
+export function countsUnits(policies: Iterable<Policy>): boolean {
+  return [...policies].some(({ unit }) => unit !== undefined);
+}
+
+function listPolicies({ limits, plans }: CompiledPolicy): Policy[] {
+  return limitSetsOf(limits, plans).flatMap(({ policies }) => policies);
+}
+
+function hasEverHadRateLimits({ hadRateLimits, compiled }: PolicyEntry): boolean {
+  return hadRateLimits || !listPolicies(compiled).every(hasOnlyPermits);
 }
 
 /** A direct check touches only one counter, and returns the store's decision as it is. */

@@ -15,6 +15,7 @@ import type { Awaitable } from "../../ports/awaitable.ts";
 import { untilAborted } from "../abort.ts";
 import type { CallContext } from "../call-context.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
+import { rejectCostWithoutUnit } from "../requests/uncounted-requests.ts";
 import { createAttempt, deferBlocks, reportAndBuild, runAttempt } from "./attempt.ts";
 import { reserveProvisionally } from "./provisional.ts";
 import { extend, settle } from "./settlements.ts";
@@ -50,6 +51,8 @@ function reserve(
   options?: ReserveOptions,
   hints?: ReserveHints,
 ): Awaitable<Reservation> {
+  rejectCostWithoutUnit(list);
+
   const attempt = createAttempt(list, options, hints);
   const waiter = hints?.waiter;
 

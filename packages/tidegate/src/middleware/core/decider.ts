@@ -19,7 +19,7 @@ import { wantsRefund } from "./options/refund-when.ts";
 import { reserveUntilOver } from "./reserve-until-over.ts";
 import { combineDescriptions, combineHeaders } from "./response/combined-headers.ts";
 import { formatHeaders } from "./response/middleware-headers.ts";
-import { addCheck, type Visit, visitOf } from "./visit.ts";
+import { addCheck, isAlreadyPaid, type Visit, visitOf } from "./visit.ts";
 
 /**
  * After a check that took this long, a request whose client has left is dropped. After a quicker one it proceeds:
@@ -51,9 +51,13 @@ export class Decider<Request extends object, Response> {
   async decide(
     request: Request,
     response: Response,
-    charges: readonly Charge[],
+    allCharges: readonly Charge[],
   ): Promise<GuardResult> {
     const framework = this.#framework;
+
+    const visit = visitOf(request)!;
+    const charges = allCharges.filter((charge) => !isAlreadyPaid(visit, this.#limiter, charge));
+    if (charges.length === 0) return "proceed";
 
     const askedAtUs = this.#clock.steady();
     const decision = await this.#checkOrReserve(request, response, charges);
@@ -82,6 +86,8 @@ export class Decider<Request extends object, Response> {
     charge: Charge,
     visit: Visit,
   ): GuardResult | Promise<GuardResult> {
+    if (isAlreadyPaid(visit, this.#limiter, charge)) return "proceed";
+
     const decision = charge.needsReservation ? undefined : this.#limiter.checkNow(charge.request);
     if (decision === undefined) return this.decide(request, response, [charge]);
     return this.#publish(request, response, visit, [charge], decision);
@@ -140,7 +146,7 @@ export class Decider<Request extends object, Response> {
     decision: Decision,
   ): GuardResult {
     const headers = formatHeaders(this.#settings, describeAll(charges, decision), decision);
-    addCheck(visit, { limiter: this.#limiter, charges, decision, headers }, this.#settings.warn);
+    addCheck(visit, { limiter: this.#limiter, charges, decision, headers });
     this.#framework.publish?.(request, response, decision, combineHeaders(visit.checks));
     if (decision.allowed) return "proceed";
 

@@ -4,7 +4,6 @@
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter } from "../../limiter.ts";
 import { sharedSymbol } from "../../platform/shared-by-copies.ts";
-import { reportOnce, type Warn } from "../../runtime/misuse.ts";
 import type { Charge } from "./charge.ts";
 import type { MiddlewareSettings } from "./options/options.ts";
 import { combineHeaders, type DecisionHeaders } from "./response/combined-headers.ts";
@@ -46,19 +45,24 @@ export function forgetVisit(request: object): void {
   (request as Visited)[VISIT] = undefined;
 }
 
-/** Records a check. Warns if an earlier middleware has already charged the request to the same count. */
-export function addCheck(visit: Visit, check: MiddlewareCheck, warn: Warn): void {
+export function addCheck(visit: Visit, check: MiddlewareCheck): void {
   // Most requests pass only one middleware. This shortcut is for speed.
-  if (visit.checks.length === 0) {
-    visit.checks = [check];
-    return;
-  }
+  visit.checks = visit.checks.length === 0 ? [check] : [...visit.checks, check];
+}
 
-  for (const earlier of visit.checks) {
-    const policy = findPolicyChargedTwice(earlier, check);
-    if (policy !== undefined) reportCountedTwice(warn, policy);
-  }
-  visit.checks = [...visit.checks, check];
+/**
+ * Whether an earlier middleware has made the same charge, as if one is mounted on the application and on a route. A
+ * charge with another cost or other limits is no repetition: skipping it would let the request evade them.
+ */
+export function isAlreadyPaid({ checks }: Visit, limiter: Limiter, { request }: Charge): boolean {
+  if (checks.length === 0 || request.cost === 0) return false;
+
+  return checks.some(
+    (check) =>
+      check.limiter === limiter &&
+      check.decision.allowed &&
+      check.charges.some((earlier) => isSameRequest(earlier.request, request)),
+  );
 }
 
 /** Returns the decision of the last middleware that checked the request. */
@@ -77,26 +81,9 @@ export function headersOf(request: object): Record<string, string> {
   return { ...combineHeaders(visitOf(request)?.checks ?? []) };
 }
 
-function findPolicyChargedTwice(
-  first: MiddlewareCheck,
-  second: MiddlewareCheck,
-): string | undefined {
-  if (first.limiter !== second.limiter) return undefined;
+function isSameRequest(first: Charge["request"], second: Charge["request"]): boolean {
+  if (first.policy !== second.policy || first.key !== second.key) return false;
 
-  const repeated = paidRequestsOf(first).find(({ policy, key }) =>
-    paidRequestsOf(second).some((other) => other.policy === policy && other.key === key),
-  );
-  return repeated?.policy;
-}
-
-function paidRequestsOf({ charges }: MiddlewareCheck): Charge["request"][] {
-  return charges.map(({ request }) => request).filter(({ cost }) => cost !== 0);
-}
-
-function reportCountedTwice(warn: Warn, policy: string): void {
-  const message =
-    `The policy "${policy}" counted one request twice under the same key, so callers get half of its limit. ` +
-    "The middleware is mounted twice on the path of that request, for instance on the application and on a route: " +
-    "remove one of them, or give each its own policy.";
-  reportOnce(warn, "TIDEGATE_COUNTED_TWICE", message, policy);
+  const fields = ["cost", "plan", "limits", "grants"] as const;
+  return fields.every((field) => JSON.stringify(first[field]) === JSON.stringify(second[field]));
 }

@@ -5,9 +5,7 @@
 // one reservation of that cost. The first letter of a key is its Cluster slot.
 
 import assert from "node:assert/strict";
-import { concurrency, tokenBucket } from "tidegate";
 import { test } from "vitest";
-import { createLimiter } from "../../../src/create-limiter.ts";
 import {
   ai,
   cost,
@@ -67,44 +65,6 @@ test("a number counts for every limit, a missing unit counts 0, and a check hold
     streams: UNUSED.streams,
   });
   assert.deepEqual(warnings, []);
-});
-
-test("checks of a policy that has only permits cause one warning", async () => {
-  const { limiter, warnings } = setUp();
-
-  for (const key of ["a", "b"]) await limiter.check({ policy: "jobs", key });
-  assert.deepEqual(warnings, ["TIDEGATE_NO_PERMIT_HELD"]);
-});
-
-test("the warning about permits names the policy that has them", async () => {
-  const messages: string[] = [];
-  const limiter = createLimiter({
-    policies: {
-      api: {
-        limits: [tokenBucket({ capacity: 1, refill: "1/s" })],
-        overrides: [{ key: "vip", unlimited: true }],
-      },
-      jobs: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
-    },
-    telemetry: { onWarning: ({ message }) => messages.push(message) },
-  });
-
-  await limiter.check([
-    { policy: "api", key: "vip" },
-    { policy: "jobs", key: "vip" },
-  ]);
-
-  assert.match(messages.join(), /^A check of policy jobs limits nothing/);
-});
-
-test("a cost by unit is reported if no limit of the call has a unit", async () => {
-  const { limiter, warnings } = setUp();
-  const job = { policy: "jobs", key: "ann", cost };
-  await limiter.reserve([job, { ...ai, cost }]);
-  assert.deepEqual(warnings, []);
-
-  await limiter.reserve(job);
-  assert.deepEqual(warnings, ["TIDEGATE_NO_UNIT"]);
 });
 
 test("a misspelt unit is rejected; a unit whose limit was removed is not", async () => {

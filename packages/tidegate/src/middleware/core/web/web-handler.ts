@@ -31,8 +31,13 @@ export interface RateLimitOptions<
   readonly refundWhen?: RefundWhen<(request: Input, outcome: WebOutcome) => boolean, Name>;
 }
 
+interface GuardedClient extends WebClient {
+  /** The guard of the outermost limited handler. */
+  readonly guard: object;
+}
+
 /** For each request in progress, the sources of its IP address. `clientIp(request)` has no other way to reach them. */
-const clientByRequest = sharedByCopies("webClients", () => new WeakMap<Request, WebClient>());
+const clientByRequest = sharedByCopies("webClients", () => new WeakMap<Request, GuardedClient>());
 
 /**
  * Returns a handler that checks each request first.
@@ -54,7 +59,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
     const findWorkerContext = () => rest[1];
 
     const isOutermost = !clientByRequest.has(request);
-    beginRequest({ request, server, ip: ip ? () => ip(request, ...rest) : undefined });
+    beginRequest({ request, server, guard, ip: ip ? () => ip(request, ...rest) : undefined });
 
     const exchange = new WebExchange(request, findWorkerContext);
     const next = () => handler(request, rest, exchange);
@@ -87,15 +92,15 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
 }
 
 /** Limited handlers can be nested. An inner one inherits the sources of the address that it lacks. */
-function beginRequest(client: WebClient): void {
-  const { request, server, ip } = client;
+function beginRequest(client: GuardedClient): void {
+  const { request, server, ip, guard } = client;
   const outer = clientByRequest.get(request);
-  if (outer === undefined) {
+  if (outer === undefined || outer.guard === guard) {
     clientByRequest.set(request, client);
-    // Tests often send the same Request again, so drop the decisions of its previous run.
+    // Tests often send the same Request again, even several times at once. So drop the decisions of its previous run.
     forgetVisit(request);
   } else {
-    clientByRequest.set(request, { request, server: server ?? outer.server, ip: ip ?? outer.ip });
+    clientByRequest.set(request, { ...outer, server: server ?? outer.server, ip: ip ?? outer.ip });
   }
 }
 
