@@ -4,11 +4,12 @@
 import { validateFunction, validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
 import { APIS, NO_MODEL_PATH, OLLAMA_PATH } from "./apis/apis.ts";
+import { UsageAsker } from "./ask-for-usage.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall } from "./denied-call.ts";
 import { parseObject } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
-import { type Send, sendCounted } from "./send-counted.ts";
+import { sendCounted } from "./send-counted.ts";
 
 /** Options of `limitAnthropic`. */
 export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
@@ -31,6 +32,8 @@ export interface AnthropicRequest {
   readonly signal?: AbortSignal | null | undefined;
 }
 
+type Send = () => Promise<Response>;
+
 /** An HTTP request that has not been sent yet. */
 interface HttpCall {
   readonly request: Omit<AnthropicRequest, "body">;
@@ -38,6 +41,8 @@ interface HttpCall {
   readonly passOn: Send;
   /** Returns the body, or a promise of it. Reading may use the body up, so the request then needs another `send`. */
   readonly openBody: () => { readonly body: unknown; readonly send: Send };
+  /** Sends a copy of the request with another body. Absent if the adapter has no API that needs it. */
+  readonly sendWith?: (text: string) => Promise<Response>;
 }
 
 /**
@@ -69,8 +74,20 @@ export function limitModelFetch<Name extends string>(
       const send = () => innerFetch(original, { ...init, body: null });
       return { body: original.clone().text(), send };
     };
-    return intercept({ request, passOn, openBody });
+    const sendWith = (text: string) =>
+      innerFetch(input, withOtherBody(init, request.headers, text));
+    return intercept({ request, passOn, openBody, sendWith });
   };
+}
+
+function withOtherBody(init: RequestInit | undefined, headers: Headers, body: string): RequestInit {
+  // `init` may be a Request, whose fields are getters that a copy would lose.
+  const copy = { ...init, method: "POST", body };
+  if (init?.signal) copy.signal = init.signal;
+
+  const otherHeaders = new Headers(headers);
+  otherHeaders.delete("content-length");
+  return { ...copy, headers: otherHeaders };
 }
 
 /**
@@ -103,15 +120,23 @@ function createInterceptor(
   const budget = new Budget(owner, options, ["otherPaths", ...extraOptions]);
   const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "reject"]);
 
-  return async ({ request, passOn, openBody }) => {
+  const usageAsker = new UsageAsker();
+
+  return async ({ request, passOn, openBody, sendWith }) => {
     if (request.method?.toUpperCase() !== "POST") return passOn();
 
     // The base only lets a relative URL be parsed.
     const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
     const api = APIS.find((candidate) => candidate.path.test(path));
     if (api !== undefined) {
-      const { body, send } = openBody();
-      return sendCounted(budget, api, { request, send, body: parseObject(await body) });
+      const opened = openBody();
+      const text = (await opened.body) as string;
+      const body = parseObject(text);
+      const send = async () =>
+        api.hasOptionalUsage && sendWith
+          ? usageAsker.send({ ...request, text, body, send: opened.send, sendWith })
+          : { response: await opened.send(), hasAddedUsage: false };
+      return sendCounted(budget, api, { request, send, body });
     }
     if (NO_MODEL_PATH.test(path)) return passOn();
 

@@ -3,21 +3,21 @@
 import { isWebStream, withBody } from "../response-body.ts";
 import { type Api, readOutputSettings } from "./apis/apis.ts";
 import { EventParser } from "./apis/event-parser.ts";
+import type { SentRequest } from "./ask-for-usage.ts";
 import type { Budget } from "./budget.ts";
 import { DeniedCall } from "./denied-call.ts";
+import { hideUsage } from "./hide-usage.ts";
 import type { Json } from "./json.ts";
 import type { Failure } from "./provider-failure.ts";
 import type { UsageReport } from "./response-tally.ts";
 import type { Turn } from "./turn.ts";
-
-export type Send = () => Promise<Response>;
 
 /** A request to a known API. */
 interface ModelHttpCall {
   readonly request: { readonly headers: Headers; readonly signal?: AbortSignal | null | undefined };
   /** The parsed body; undefined if it is no JSON object. */
   readonly body: Json;
-  readonly send: Send;
+  readonly send: () => Promise<SentRequest>;
 }
 
 /** Reserves the estimate of a call, sends it, and charges its actual usage when the response has been read. */
@@ -42,7 +42,8 @@ export async function sendCounted(
   if (turn instanceof DeniedCall) return turn.toResponse(api);
 
   try {
-    const response = withWebBody(await send());
+    const sent = await send();
+    const response = withWebBody(sent.response);
     await turn.pauseIfAsked(response);
 
     if (!response.ok || response.body === null) {
@@ -56,10 +57,12 @@ export async function sendCounted(
     const contentType = response.headers.get("content-type");
     const isStream =
       contentType === null ? outputSettings.isStream : /event-stream|ndjson/.test(contentType);
-    return withBody(
-      response,
-      meterBody(response.body, turn, { isStream, read: api.createReader(body) }),
-    );
+    const metered = meterBody(response.body, turn, { isStream, read: api.createReader(body) });
+    if (!isStream || !sent.hasAddedUsage) return withBody(response, metered);
+
+    const shortened = withBody(response, hideUsage(metered));
+    shortened.headers.delete("content-length");
+    return shortened;
   } catch (error) {
     await turn.end({ isComplete: false, failure: error as Failure });
     throw error;

@@ -18,8 +18,8 @@ interface Requested {
 }
 
 const NO_USAGE =
-  "did not report its token usage, so Tidegate charges for the text plus a margin, or the estimate. When streaming " +
-  "Chat Completions, set stream_options: { include_usage: true }; with the AI SDK, includeUsage.";
+  "did not report its token usage, so Tidegate charges for the text plus a margin, or the estimate. If you " +
+  "stream with the AI SDK, set includeUsage in its provider.";
 const WRONG_USAGE =
   "reported less output than it sent, so Tidegate charges for the text plus a margin, or the estimate. llama.cpp " +
   "reports only the first of several answers: ask for a stream, or for one answer at a time.";

@@ -20,6 +20,8 @@ export interface Api {
   readonly maxOutput: (body: Json) => number | undefined;
   /** Creates the reader for the response to one request. */
   readonly createReader: (body: Json) => EventReader;
+  /** Whether a stream reports its usage only if the request sets `stream_options.include_usage`. */
+  readonly hasOptionalUsage?: boolean;
   /** Whether it is Ollama's own API. That streams by default, and has its own form of an error. */
   readonly isOllama?: boolean;
   /** Whether it returns vectors, and so has neither output tokens nor a stream by default. */
@@ -32,6 +34,7 @@ export const APIS: readonly Api[] = [
     path: /\/completions$/,
     maxOutput: (body) => maximumIn(body, ["max_completion_tokens", "max_tokens"]),
     createReader: createChatReader,
+    hasOptionalUsage: true,
   },
   {
     path: /\/responses(?:\/compact)?$/,
