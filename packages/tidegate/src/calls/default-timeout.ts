@@ -26,11 +26,11 @@ export function withDefaultTimeout(limiter: Limiter, timeoutMs: number): Limiter
 }
 
 /**
- * Returns how many round trips a check needs in a row, each of which may take a whole timeout. That is two if its
- * counters are in several stores or Cluster slots, because takeGroups() asks one of them before the others.
+ * Returns how many round trips a check needs in a row, each of which may take a whole timeout. That is three if
+ * its counters are in several stores or Cluster slots: takeGroups() reads them, charges one, and then the others.
  */
 export function countCheckSteps(limiter: Limiter, requests: Requests): number {
   const { parts } = createParts(contextOf(limiter), requests);
   const hasSeveralGroups = parts.length > 1 && splitIntoGroups(parts).length > 1;
-  return hasSeveralGroups ? 2 : 1;
+  return hasSeveralGroups ? 3 : 1;
 }

@@ -7,6 +7,7 @@
 import { TidegateError } from "../../errors.ts";
 import { denies, mayBeRecorded, recordDecisions } from "../../ports/parts.ts";
 import type { Command, Group, Outcome, TakeOptions } from "../../ports/store.ts";
+import { findFirstGroups } from "./first-groups.ts";
 import type { AnsweredGroup } from "./groups.ts";
 import { undoGroups } from "./undo-groups.ts";
 
@@ -35,20 +36,20 @@ export async function takeGroups(
       return undefined;
     }
   };
+  const tryAll = async (chosen: readonly Group[]) =>
+    (await Promise.all(chosen.map(tryGroup))).filter((group) => group !== undefined);
 
-  // The smallest limit is usually the caller's own, and the larger ones are shared. Ask it first, so that a caller who
-  // is over its limit never ties up units that others need.
-  let smallest: AnsweredGroup | undefined;
-  if (!mustAskEveryGroup(options)) {
-    smallest = await tryGroup(findGroupWithSmallestLimit(groups));
-    if (smallest === undefined) throw errors[0];
-    if (smallest.parts.some(denies)) return [smallest.outcome];
+  // Begin where a denial is most likely, so that a caller who is over its own limit never ties up shared units.
+  const firstGroups = mustAskEveryGroup(options) ? [] : await findFirstGroups(groups);
+  const answered = await tryAll(firstGroups);
+
+  const isOver = errors.length > 0 || answered.some(({ parts }) => parts.some(denies));
+  if (!isOver) {
+    answered.push(...(await tryAll(groups.filter((group) => !firstGroups.includes(group)))));
   }
 
-  const attempts = groups.map((parts) => (parts === smallest?.parts ? smallest : tryGroup(parts)));
-  const answered = (await Promise.all(attempts)).filter((group) => group !== undefined);
-
-  if (needsRollback(allParts, errors, options)) {
+  const hasTakenNothing = isOver && answered.every(({ parts }) => parts.some(denies));
+  if (!hasTakenNothing && needsRollback(allParts, errors, options)) {
     const corrected = await undoGroups(allParts, answered, options);
     for (const part of allParts) part.decision = corrected.get(part);
   }
@@ -94,16 +95,4 @@ function needsRollback(allParts: Group, errors: readonly unknown[], options: Tak
 /** Whether a store rejected the id because a different request has used it. No retry can succeed after that. */
 function isIdConflict(error: unknown): boolean {
   return error instanceof TidegateError && error.code === "INVALID_REQUEST";
-}
-
-function findGroupWithSmallestLimit(groups: readonly Group[]): Group {
-  return groups.reduce((smallest, group) =>
-    enforcedLimitOf(group) < enforcedLimitOf(smallest) ? group : smallest,
-  );
-}
-
-/** Returns the smallest limit that could deny a group, or Infinity. `maxCost` already leaves out soft limits. */
-function enforcedLimitOf(group: Group): number {
-  const enforced = group.filter(({ policy, cost }) => !policy.shadow && cost !== 0);
-  return Math.min(...enforced.map(({ policy }) => policy.maxCost));
 }

@@ -80,6 +80,10 @@ export class GuardedChecks {
     return this.#decideFromMemory(this.#route("check", part));
   }
 
+  findCachedDenial(part: Part): Decision | undefined {
+    return this.#findDenial(part, "fresh");
+  }
+
   #route(operation: Operation, part: Part): RoutedCheck {
     return { operation, part, circuit: this.#context.circuits.route(part.policy, part.key) };
   }

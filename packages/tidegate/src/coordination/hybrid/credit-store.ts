@@ -71,6 +71,10 @@ export class CreditStore implements PolicyStore {
     return this.#localDecisions.check(part);
   }
 
+  findCachedDenial(part: Part): Decision | undefined {
+    return this.#localDecisions.peekDenial(part) ?? this.#central.findCachedDenial(part);
+  }
+
   takeNow(parts: readonly Part[]): Outcome | undefined {
     return this.#localDecisions.take(parts);
   }

@@ -1,5 +1,5 @@
 // A list of requests is split into groups, one for each store and Cluster slot, which cannot be decided atomically. The
-// group with the smallest limit is asked first. If a group denies or fails, the others get their units back.
+// group with the least room is asked first. If a group denies or fails, the others get their units back.
 //
 // Each request (`onNode`, `inSlotA`, ...) is in a group of its own. Its key has LIMIT units if it was not charged, and
 // CHARGED if it was charged once.
@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { fixedWindow, tokenBucket } from "tidegate";
-import { test } from "vitest";
+import { test, vi } from "vitest";
 import {
   BROKEN,
   CHARGED,
@@ -60,7 +60,7 @@ test("if a limit of this node denies, the store keeps no units of that call", as
 });
 
 for (const call of ["check", "reserve"] as const) {
-  test(`${call}: if the group with the smallest enforced limit denies or fails, no other is asked`, async () => {
+  test(`${call}: if the group with the least room denies or fails, no other is asked`, async () => {
     const { limiter, drain, store } = createGroupedLimiter({
       larger: { limits: perHour(100) },
       smaller: { limits: perHour(1) },
@@ -86,6 +86,43 @@ for (const call of ["check", "reserve"] as const) {
     assert.equal(store.works.length, 2);
   });
 }
+
+for (const call of ["check", "reserve"] as const) {
+  for (const left of [0, 3]) {
+    test(`${call}: a flood with ${left} units of its own left keeps nobody from a smaller, shared limit`, async () => {
+      const { limiter, remainingOf } = createGroupedLimiter({
+        own: { limits: perHour(1_000) },
+        shared: { limits: perHour(100) },
+      });
+      const shared = { policy: "shared", key: "all" };
+      const send = async (key: string) =>
+        (await limiter[call]([shared, { policy: "own", key }])).allowed;
+      await limiter.check({ policy: "own", key: "bot", cost: 1_000 - left });
+
+      const flood = Array.from({ length: 300 }, () => send("bot"));
+      const others = Array.from({ length: 30 }, (_, index) => send(`user ${index}`));
+
+      assert.equal((await Promise.all(flood)).filter(Boolean).length, left);
+      assert.equal((await Promise.all(others)).filter(Boolean).length, 30);
+      assert.deepEqual(await remainingOf(shared), [100 - 30 - left]);
+    });
+  }
+}
+
+test("a denial that this node remembers saves the read", async (t) => {
+  const { limiter, store, drain } = createGroupedLimiter();
+  await drain(inSlotB);
+  await limiter.check(inSlotB);
+  await drain(onNode);
+  const peek = vi.spyOn(store, "peek");
+  t.onTestFinished(() => peek.mockRestore());
+
+  assert.equal((await limiter.reserve([inSlotA, inSlotB])).allowed, false);
+  assert.equal((await limiter.check([inSlotA, onNode])).allowed, false);
+
+  assert.equal(peek.mock.calls.length, 0);
+  assert.equal(store.works.length, 0);
+});
 
 test("if several later groups deny, the decision is the one with the longest wait", async () => {
   const { limiter, clock, drain } = createGroupedLimiter({
