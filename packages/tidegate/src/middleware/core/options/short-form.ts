@@ -12,9 +12,10 @@ import {
   validateOptions,
 } from "../../../options/options.ts";
 import { invalid, withoutPolicyPath } from "../../../options/problem.ts";
+import { sha256 } from "../../../platform/sha256.ts";
 import { hasField } from "../../../platform/untyped.ts";
 import type { OnStoreFailure, PolicyOptions } from "../../../policy/policy-options.ts";
-import type { Store } from "../../../ports/handles.ts";
+import { identityOf, type Store, unwrapStore } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../../../runtime/misuse.ts";
 import { lastKey } from "../visit.ts";
@@ -29,8 +30,8 @@ export interface RequestLimit {
   /** Shares the counts between processes, as redisStore() does. It needs a `name`. Default: memory of its own. */
   readonly store?: Store | undefined;
   /**
-   * The name of the policy, such as "login". Limits with the same name on one store share their counts, and a named
-   * limit keeps its counts if a dev server reloads it. Default: a name such as "100-per-1m", for the headers.
+   * The name of the policy, such as "login". Limits with the same name on one store share their counts.
+   * Default: a name such as "100-per-1m", for the headers.
    */
   readonly name?: string;
   /** How long a request waits for a shared `store` that is silent, "1ms" to "1s". Default: as in a policy, "250ms". */
@@ -78,10 +79,7 @@ export function toLongForm<Options extends AnyShortForm>(
   const limits = [slidingWindow({ limit, window })];
   const policy = name ?? `${limit}-per-${window.replace(/\W/g, "_")}`;
 
-  // A dev server runs this call again after each edit, which would open one more connection to the store. Anywhere
-  // else, a second call is a second middleware, and may have another store.
-  const mayBeReloaded = name !== undefined && isDevServer();
-  const singleton = mayBeReloaded ? `limitRequests:${name}` : undefined;
+  const singleton = store && nameForDevServer(policy, store);
 
   // The short form has no option `telemetry`, so the limiter's warnings, as about a failed store, go to `onWarning`.
   const { onWarning } = options;
@@ -92,6 +90,21 @@ export function toLongForm<Options extends AnyShortForm>(
   );
 
   return { ...middlewareOptions, limiter, policy };
+}
+
+/**
+ * A dev server runs limitRequests() again after each edit, which would open one more connection each time. So there, a
+ * limit is a singleton. But tests that create a new application each make the same calls, and must not share a count.
+ * We therefore reuse only the limiter of a server with the same URL and prefix, where the count is shared anyway.
+ */
+function nameForDevServer(policy: string, store: Store): string | undefined {
+  if (!isDevServer() || !unwrapStore(store).isShared) return undefined;
+
+  const identity = identityOf(store);
+  const { url, config } = JSON.parse(identity);
+  const opensConnection = url !== undefined || config !== undefined;
+  // Warnings show the name, and a URL may have a password.
+  return opensConnection ? `limitRequests:${policy}:${sha256(identity).slice(0, 8)}` : undefined;
 }
 
 /** Adds the limiter and the policy from toLongForm() to the middleware that was made with them. */

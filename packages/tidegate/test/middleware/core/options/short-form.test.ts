@@ -18,6 +18,7 @@ import * as forHono from "tidegate/hono";
 import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
 import { redisStore } from "tidegate/redis";
+import { asDevServer } from "tidegate-test-support/dev-server";
 import { describe, it, type TestContext } from "vitest";
 import { listen } from "../../adapter.ts";
 import { get } from "../../contract-setup.ts";
@@ -175,17 +176,14 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
       }
     });
 
-    it("keeps the count of a named limit if a dev server reloads it", async (t) => {
-      const { env } = process;
-      process.env = { ...env, NODE_ENV: "development" };
-      t.onTestFinished(() => {
-        Object.assign(process, { env });
-      });
+    it("gives each new application its own count under NODE_ENV=development", async (t) => {
+      asDevServer(t);
 
-      // The second start plays the reload.
-      for (const expected of [200, 429]) {
-        const send = await start(t, { limit: 1, window: "1h", name: `reloaded-${framework}` });
-        assert.equal((await send()).status, expected);
+      const newStores = [() => ({}), () => ({ store: memoryStore() })];
+      for (const newStore of [...newStores, ...newStores]) {
+        const send = await start(t, { limit: 1, window: "1h", name: "login", ...newStore() });
+        assert.equal((await send()).status, 200);
+        assert.equal((await send()).status, 429);
       }
     });
 
@@ -293,4 +291,23 @@ it("the long form points to limitRequests if it gets the numbers of a limit", ()
       assert.throws(() => create(options as never), /limitRequests\(\{ limit: 100/);
     }
   }
+});
+
+it("reuses the limiter of a named limit in a dev server only for the same Redis and prefix", (t) => {
+  asDevServer(t);
+  function create(prefix: string) {
+    const store = redisStore({ url: UNREACHABLE_URL, prefix });
+    const { limiter } = forExpress.limitRequests({
+      limit: 1,
+      window: "1h",
+      name: "reloaded",
+      store,
+      onWarning() {},
+    });
+    t.onTestFinished(() => limiter.close());
+    return limiter;
+  }
+
+  assert.equal(create("first:"), create("first:"));
+  assert.notEqual(create("first:"), create("second:"));
 });
