@@ -6,8 +6,9 @@ import { PAUSE_MESSAGE, Pauses } from "../pauses/pauses.ts";
 import { requirePauses } from "../pauses/require-pauses.ts";
 import { parseDurationOption, parseMaxWait, sleep } from "../time.ts";
 import { type BudgetContext, BudgetedCall } from "./budgeted-call.ts";
+import { countsMoney } from "./call-pricing.ts";
 import { DeniedCall } from "./denied-call.ts";
-import { type BudgetKey, type BudgetOptions, validateBudget } from "./options.ts";
+import { type BudgetKey, type BudgetOptions, describeBudget, validateBudget } from "./options.ts";
 import { createReporter, type Reporter } from "./reporter.ts";
 import type { ModelRequest } from "./token-meter.ts";
 import type { Turn } from "./turn.ts";
@@ -57,6 +58,17 @@ export class Budget {
       this.reporter.error(error);
       return new DeniedCall(500, "The rate limiter failed.", null, error);
     }
+  }
+
+  /** Whether an enforced budget counts money. If a function chooses the budgets, the option `prices` has to tell. */
+  async mayCountMoney(): Promise<boolean> {
+    const { limiter, budgets = [], provider = [], prices } = this.#context.options;
+    if (typeof budgets === "function" || typeof provider === "function")
+      return prices !== undefined;
+
+    await limiter.connecting?.();
+    const policies = [budgets, provider].flat().map((budget) => describeBudget(limiter, budget));
+    return policies.some((policy) => countsMoney(policy) && !policy.shadow);
   }
 
   async #reserve(

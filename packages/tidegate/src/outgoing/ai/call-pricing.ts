@@ -47,9 +47,7 @@ export class CallPricing {
   /** For a model without a price: warns, and returns an error if the call would escape an enforced limit of money. */
   handleMissingPrice(policies: readonly PolicyDescription[]): DeniedCall | undefined {
     const message = `The model ${show(this.#call.model)} has no price; choose another, or add it to the prices option.`;
-    const moneyPolicies = policies.filter(({ limits }) =>
-      limits.some(({ unit }) => unit === "microdollars"),
-    );
+    const moneyPolicies = policies.filter(countsMoney);
     if (moneyPolicies.length > 0 || this.#options.prices) {
       this.#reporter.warn("TIDEGATE_NO_PRICE", message);
     }
@@ -105,6 +103,10 @@ export class CallPricing {
     if (price !== undefined) validatePrice(model, price);
     return price;
   }
+}
+
+export function countsMoney({ limits }: PolicyDescription): boolean {
+  return limits.some(({ unit }) => unit === "microdollars");
 }
 
 function lacksAudioPrice(price: Price, usage: TokenUsage): boolean {

@@ -3,7 +3,7 @@
 
 import { validateFunction, validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
-import { APIS, NO_MODEL_PATH, OLLAMA_PATH } from "./apis/apis.ts";
+import { APIS, NO_MODEL_PATH, OLLAMA_PATH, PAID_PATHS } from "./apis/apis.ts";
 import { UsageAsker } from "./ask-for-usage.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall } from "./denied-call.ts";
@@ -13,7 +13,10 @@ import { sendCounted } from "./send-counted.ts";
 
 /** Options of `limitAnthropic`. */
 export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
-  /** For a POST that no budget counts, such as one for an image: "pass" with a warning (default), or "reject". */
+  /**
+   * For a POST that no budget counts: "pass" with a warning, or "reject". By default, it passes, unless it costs money
+   * as an image does, and a budget counts money.
+   */
   readonly otherPaths?: "pass" | "reject";
 }
 
@@ -118,7 +121,8 @@ function createInterceptor(
   extraOptions: string[] = [],
 ): (call: HttpCall) => Promise<Response> {
   const budget = new Budget(owner, options, ["otherPaths", ...extraOptions]);
-  const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "reject"]);
+  const { otherPaths } = options;
+  if (otherPaths !== undefined) validateWord("otherPaths", otherPaths, ["pass", "reject"]);
 
   const usageAsker = new UsageAsker();
 
@@ -141,6 +145,11 @@ function createInterceptor(
     if (NO_MODEL_PATH.test(path)) return passOn();
 
     const notCounted = `A POST to …/${path.split("/").at(-1)} is not counted against any budget.`;
+    const isPaid = otherPaths === undefined && PAID_PATHS.some((paid) => paid.test(path));
+    if (isPaid && (await budget.mayCountMoney())) {
+      const message = `${notCounted} It would escape the budget of money. To allow that, set otherPaths: "pass".`;
+      return new DeniedCall(400, message, null).toResponse({ isOllama: false });
+    }
     if (otherPaths === "reject") {
       return new DeniedCall(400, notCounted, null).toResponse({ isOllama: OLLAMA_PATH.test(path) });
     }

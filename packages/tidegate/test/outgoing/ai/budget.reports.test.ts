@@ -328,3 +328,24 @@ it("otherPaths rejects a POST that no budget counts, but none that is free", asy
     assert.equal(await statusOf(path), 200, path);
   assert.equal(await statusOf("/v1/models", "GET"), 200);
 });
+
+it("by default, rejects a POST that would escape a budget of money, and no other", async (t) => {
+  const { budget } = setUp(t);
+  const IMAGES = "/v1/images/generations";
+
+  for (const [options, path, status] of [
+    [{}, IMAGES, 400],
+    [{}, "/openai/deployments/whisper/audio/transcriptions", 400],
+    [{}, `${MESSAGES}/batches`, 400],
+    [{ budgets: () => [] }, IMAGES, 400],
+    [{}, "/v1/files", 200],
+    [{}, "/shop/videos", 200],
+    [{ otherPaths: "pass" }, IMAGES, 200],
+    [{ budgets: { policy: "org", key: "ada" } }, IMAGES, 200],
+    [{ budgets: { policy: "trial", key: "ada" } }, IMAGES, 200],
+  ] as const) {
+    const send = limitModelFetch({ ...budget, ...options, fetch: async () => new Response() });
+    const response = await send(`http://model.test${path}`, { method: "POST" });
+    assert.equal(response.status, status, `${path} ${JSON.stringify(options)}`);
+  }
+});

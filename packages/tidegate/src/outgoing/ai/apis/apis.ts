@@ -73,6 +73,19 @@ export const APIS: readonly Api[] = [
 /** POSTs that run no model: counts of tokens, and Ollama's description of a model. */
 export const NO_MODEL_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
 
+/**
+ * POSTs that cost money, but that no API above counts: images, audio, videos, batches, fine-tuning and assistants. The
+ * common words need the prefix /v1, because a limited `fetch` may replace the global one, and call other services too.
+ */
+export const PAID_PATHS: readonly RegExp[] = [
+  /\/images\/(?:generations|edits|variations)$/,
+  /\/audio\/(?:speech|transcriptions|translations)$/,
+  /\/v1\/videos(?:\/[^/]+\/remix)?$/,
+  /\/v1\/(?:messages\/)?batches$/,
+  /\/fine_tuning\/jobs$/,
+  /\/v1\/threads\/(?:[^/]+\/)?runs$/,
+];
+
 /** Any path of Ollama's own API, even one that is not counted. */
 export const OLLAMA_PATH = /\/api\/\w+$/;
 
