@@ -152,3 +152,20 @@ func TestAMiddlewareThatIsMountedTwiceCountsOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestAResponseForSharedCachesDoesNotShowTheQuota(t *testing.T) {
+	limit := testservice.Start(t).Client.Middleware(tidegate.MiddlewareOptions{Policy: "llm", Key: newKey})
+	isSharedByDirectives := map[string]bool{"s-maxage=60": true, "private, max-age=60": false, "max-age=0": false}
+
+	for directives, isShared := range isSharedByDirectives {
+		handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Cache-Control", directives)
+			w.WriteHeader(http.StatusOK)
+		})
+		response := httptest.NewRecorder()
+
+		limit(handler).ServeHTTP(response, httptest.NewRequest("GET", "/", nil))
+
+		assert.Equal(t, directives, response.Result().Header.Get("RateLimit") == "", isShared)
+	}
+}

@@ -29,26 +29,31 @@ URL = os.environ["URL"]
 
 
 # Each function builds an application with an outer and an inner limit, and returns a function that sends it a request.
-def build_fastapi(outer, inner, peer):
+def build_fastapi(outer, inner, peer, response_headers=None):
     client = AsyncClient(URL, timeout=20)
     app = fastapi.FastAPI()
     app.add_middleware(asgi.RateLimitMiddleware, client=client, **outer)
-    app.get("/", dependencies=[fastapi.Depends(fastapi_limit(client, **inner))])(lambda: "tide")
+
+    def view():
+        return fastapi.Response("tide", headers=response_headers) if response_headers else "tide"
+
+    app.get("/", dependencies=[fastapi.Depends(fastapi_limit(client, **inner))])(view)
     return lambda headers: TestClient(app, client=(peer, 1)).get("/", headers=headers)
 
 
-def build_flask(outer, inner, peer):
+def build_flask(outer, inner, peer, response_headers=None):
     client = Client(URL, timeout=20)
     app = flask.Flask(__name__)
     app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=client, **outer)
     limit_requests(app, client, **inner)
-    app.get("/")(lambda: "tide")
+    app.get("/")(lambda: ("tide", response_headers or {}))
     return lambda headers: app.test_client().get("/", headers=headers, environ_base={"REMOTE_ADDR": peer})
 
 
-def build_django(outer, inner, peer):
+def build_django(outer, inner, peer, response_headers=None):
     client = Client(URL, timeout=20)
-    view = django_limit(client, **outer)(django_limit(client, **inner)(lambda _: HttpResponse("tide")))
+    inner_view = django_limit(client, **inner)(lambda _: HttpResponse("tide", headers=response_headers))
+    view = django_limit(client, **outer)(inner_view)
     return lambda headers: view(RequestFactory().get("/", headers=headers, REMOTE_ADDR=peer))
 
 
@@ -117,6 +122,17 @@ class Callers(unittest.TestCase):
                 send = build({"policy": "api"}, {"policy": "api", "cost": 2}, next(PEERS))
 
                 self.assertEqual([send({}).status_code for _ in range(2)], [200, 429])
+
+    def test_a_response_for_shared_caches_does_not_show_the_quota(self):
+        for build in FRAMEWORKS:
+            for directives, is_shared in ("s-maxage=60", True), ("private, max-age=60", False), ("max-age=0", False):
+                with self.subTest(build.__name__, directives=directives):
+                    send = build({"policy": "api"}, {"policy": "llm"}, next(PEERS), {"Cache-Control": directives})
+
+                    headers = send({}).headers
+
+                    self.assertEqual("RateLimit" in headers, not is_shared)
+                    self.assertEqual(headers["Cache-Control"], directives)
 
     def test_an_empty_key_is_the_address_and_a_uuid_is_its_text(self):
         client = Client(URL, timeout=20)

@@ -18,7 +18,7 @@ import (
 )
 
 // Serve passes a copy of r with ctx to the handler, and copies the handler's changes back to r. requiredHeaders are
-// headers that the caller has set on w, and that the final response must have.
+// headers that the caller has set on w, and that the final response must have, unless it is for shared caches.
 func Serve(
 	ctx context.Context, w http.ResponseWriter, r *http.Request, handler http.Handler, requiredHeaders map[string]string,
 ) {
@@ -33,6 +33,7 @@ func Serve(
 		if hadInterimResponse {
 			addMissingHeaders(w.Header(), requiredHeaders)
 		}
+		keepFromSharedCaches(w.Header(), requiredHeaders)
 	})
 
 	watched := withWriteHook(w, func(status int) {

@@ -9,6 +9,7 @@ from ._middleware.denial import build_denial
 from ._middleware.guard import Guard, validate_client
 from ._middleware.options import Options
 from ._middleware.origin import Origin
+from ._middleware.shared_caches import headers_to_add
 from ._reservations.hold_slot import has_hold
 from ._results import Decision
 
@@ -49,7 +50,9 @@ class RateLimitMiddleware:
 
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                message = {**message, "headers": [*message.get("headers", ()), *_encode_headers(decision.headers)]}
+                headers = list(message.get("headers", ()))
+                decoded = ((name.decode("latin-1"), value.decode("latin-1")) for name, value in headers)
+                message = {**message, "headers": [*headers, *_encode_headers(headers_to_add(decision, decoded))]}
             await send(message)
 
         try:

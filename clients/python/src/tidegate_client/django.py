@@ -16,6 +16,7 @@ from ._middleware.django_response import settle_after_response
 from ._middleware.guard import Environ, Guard, validate_client
 from ._middleware.options import Options, find_async_options
 from ._middleware.origin import Origin
+from ._middleware.shared_caches import headers_to_add
 from ._requests import Json
 from ._results import Decision
 
@@ -119,7 +120,7 @@ def _denial_response(request: HttpRequest, decision: Decision) -> HttpResponse:
 
 def _finish_response(allowed: AllowedRequest, request: HttpRequest, response: HttpResponse) -> HttpResponse:
     """Add the rate-limit headers, and leave the settlement to the end of the response."""
-    for name, value in allowed.decision.headers.items():
+    for name, value in headers_to_add(allowed.decision, response.items()).items():
         response[name] = f"{response[name]}, {value}" if name in response else value
     settle_after_response(allowed, _unwrap(request), response)
     return response

@@ -16,6 +16,7 @@ from ._middleware.denial import build_denial
 from ._middleware.guard import Guard, validate_client
 from ._middleware.options import Options
 from ._middleware.origin import Origin
+from ._middleware.shared_caches import headers_to_add
 from ._middleware.wsgi_body import settle_on_close
 
 __all__ = ["limit_requests"]
@@ -65,7 +66,7 @@ def _is_automatic_preflight() -> bool:
 def _tie_to_response(allowed: AllowedRequest, response: Response) -> Response:
     """Add the rate-limit headers, and settle when the response is closed."""
     g.tidegate_unanswered = [other for other in g.tidegate_unanswered if other is not allowed]
-    response.headers.extend(allowed.decision.headers)
+    response.headers.extend(headers_to_add(allowed.decision, response.headers))
 
     if response.direct_passthrough:
         # Flask gives a file to the server, and drops its response.

@@ -12,6 +12,7 @@ from ._middleware.denial import build_denial
 from ._middleware.guard import Guard, validate_client
 from ._middleware.options import Options, find_async_options
 from ._middleware.origin import Origin
+from ._middleware.shared_caches import headers_to_add
 from ._middleware.wsgi_body import settle_on_close
 
 __all__ = ["RateLimitMiddleware"]
@@ -43,7 +44,7 @@ class RateLimitMiddleware:
         def start_with_headers(
             status: str, headers: list[tuple[str, str]], exc_info: Any = None
         ) -> Callable[[bytes], object]:
-            return start_response(status, [*headers, *decision.headers.items()], exc_info)
+            return start_response(status, [*headers, *headers_to_add(decision, headers).items()], exc_info)
 
         allowed = AllowedRequest(self._client, decision)
         try:

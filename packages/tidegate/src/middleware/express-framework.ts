@@ -9,6 +9,7 @@ import {
   originBehindAnyProxy,
 } from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
+import { keepFromSharedCaches } from "./core/node-caching.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import { watchNodeHandler } from "./core/node-handler.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
@@ -23,6 +24,7 @@ export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
   publish(req, res, decision, headers) {
     req.rateLimit = decision;
     setHeaders(res, headers);
+    keepFromSharedCaches(res, headers);
   },
   fingerprint: (req) => fingerprintOf(req, req.originalUrl),
 };

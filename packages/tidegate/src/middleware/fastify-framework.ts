@@ -10,6 +10,7 @@ import {
 } from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
 import type { HandlerState } from "./core/handler-state.ts";
+import { keepFromSharedCaches } from "./core/node-caching.ts";
 import { fingerprintOf, watchExchange } from "./core/node-exchange.ts";
 import { endAfterCall, watchNodeHandler } from "./core/node-handler.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
@@ -23,6 +24,7 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   }),
   publish(request, reply, decision, headers) {
     request.rateLimit = decision;
+    keepFromSharedCaches(reply.raw, headers);
 
     const { RateLimit: quota, "RateLimit-Policy": policies } = headers;
     const hasOtherFields =

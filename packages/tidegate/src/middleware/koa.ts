@@ -6,6 +6,7 @@ import { clientKey, defaultKey, forwardedKey, originBehindAnyProxy } from "./cor
 import type { Framework } from "./core/framework.ts";
 import { Guard } from "./core/guard.ts";
 import { HandlerState } from "./core/handler-state.ts";
+import { keepFromSharedCaches } from "./core/node-caching.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import {
   type CommonOptions,
@@ -45,6 +46,7 @@ const KOA: Framework<Context, HandlerState> = {
   publish(ctx, _response, decision, headers) {
     ctx.state.rateLimit = decision;
     setHeaders(ctx.res, headers);
+    keepFromSharedCaches(ctx.res, headers);
   },
   fingerprint: (ctx) => fingerprintOf(ctx.req, ctx.originalUrl),
 };

@@ -130,6 +130,11 @@ export function seenInWeb({ url, headers }: Request): SeenRequest {
   return { path: new URL(url).pathname, header: (name) => headers.get(name) ?? undefined };
 }
 
+/** The header fields of a handler's response. A test chooses them with the request's header x-respond, as JSON. */
+export function responseHeadersFor(request: SeenRequest): Record<string, string> {
+  return JSON.parse(request.header("x-respond") ?? "{}");
+}
+
 /** The body with which error handlers answer. */
 export function errorBody(error: unknown): object {
   const { code, field, message } = error as Record<string, unknown>;

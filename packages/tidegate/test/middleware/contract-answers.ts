@@ -38,6 +38,30 @@ function remainingIn({ headers }: Response) {
 
 /** @param problemType the Content-Type with which the framework sends problem details. */
 export function describeAnswers(serve: Serve, problemType: string): void {
+  it("leaves the caller's quota out of a response that a shared cache may reuse", async () => {
+    const { limiter } = createSetup(undefined, {
+      many: { limits: [fixedWindow({ limit: 99, window: "1m" })] },
+    });
+    const guard = { limiter, policy: "many", key: byUser, legacyHeaders: true };
+    const server = await serve({ guards: [guard, { ...guard, key: () => "all" }] });
+
+    for (const [name, value, isShared] of [
+      ["Cache-Control", "public, max-age=60", true],
+      ["Cache-Control", "max-age=0, S-MAXAGE=60", true],
+      ["Cache-Control", "public", true],
+      ["CDN-Cache-Control", "max-age=60", true],
+      ["Cache-Control", "private, max-age=60", false],
+      ["Cache-Control", "public, max-age=0", false],
+      ["Cache-Control", "no-cache", false],
+    ] as const) {
+      const { headers } = await get(server, { "x-respond": JSON.stringify({ [name]: value }) });
+
+      const quotaFields = [...headers.keys()].filter((field) => field.includes("ratelimit"));
+      assert.equal(quotaFields.length, isShared ? 0 : 5, value);
+      assert.equal(headers.get(name), value);
+    }
+  });
+
   it("passes requests with headers and the decision, up to the limit", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });

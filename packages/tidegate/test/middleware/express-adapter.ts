@@ -2,7 +2,7 @@
 
 import express, { type ErrorRequestHandler } from "express";
 import { type RateLimitOptions, rateLimit } from "tidegate/express";
-import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
+import { errorBody, listen, responseHeadersFor, seenInNode, translator } from "./adapter.ts";
 import type { MiddlewareAdapter } from "./contract-setup.ts";
 
 const optionsOf = translator<RateLimitOptions>({
@@ -19,6 +19,7 @@ export const EXPRESS: MiddlewareAdapter = {
     const app = express().set("trust proxy", trustProxy);
     for (const guard of guards) app.use(rateLimit(optionsOf(guard)));
     app.use((req, res, next) => {
+      res.set(responseHeadersFor(seenInNode(req)));
       Promise.resolve(answer(seenInNode(req))).then(
         (status) => res.status(status).json(req.rateLimit ?? null),
         next,

@@ -13,7 +13,7 @@ import Fastify, { type FastifyRequest } from "fastify";
 import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
 import { describe, it } from "vitest";
-import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
+import { errorBody, listen, responseHeadersFor, seenInNode, translator } from "./adapter.ts";
 import { createSetup, createWarningLog, fastifyTrustOf, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
@@ -34,6 +34,7 @@ testMiddleware({
     for (const guard of guards) app.register(rateLimit(optionsOf(guard)));
     app.setErrorHandler((error, _request, reply) => reply.code(500).send(errorBody(error)));
     app.all("/*", async (request, reply) => {
+      reply.headers(responseHeadersFor(seenInNode(request)));
       reply.code(await answer(seenInNode(request)));
       return JSON.stringify(request.rateLimit ?? null);
     });

@@ -8,7 +8,7 @@ import { cors } from "hono/cors";
 import { streamText } from "hono/streaming";
 import { type RateLimitOptions, rateLimit } from "tidegate/hono";
 import { describe, it } from "vitest";
-import { errorBody, listen, seenInWeb, translator } from "./adapter.ts";
+import { errorBody, listen, responseHeadersFor, seenInWeb, translator } from "./adapter.ts";
 import { createSetup, proxyOptionsOf } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
@@ -32,7 +32,10 @@ testMiddleware({
     const proxies = proxyOptionsOf(trustProxy);
     for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), ...proxies }));
     app.all("*", async (c) =>
-      Response.json(c.var.rateLimit ?? null, { status: await answer(seenInWeb(c.req.raw)) }),
+      Response.json(c.var.rateLimit ?? null, {
+        status: await answer(seenInWeb(c.req.raw)),
+        headers: responseHeadersFor(seenInWeb(c.req.raw)),
+      }),
     );
     return listen(getRequestListener(app.fetch));
   },

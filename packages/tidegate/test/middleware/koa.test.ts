@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import Koa from "koa";
 import { type RateLimitOptions, rateLimit } from "tidegate/koa";
 import { test } from "vitest";
-import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
+import { errorBody, listen, responseHeadersFor, seenInNode, translator } from "./adapter.ts";
 import { createSetup, get } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
@@ -26,6 +26,7 @@ testMiddleware({
     const ownSetting = (Array.isArray(trustProxy) || trustProxy === 0) && { trustProxy };
     for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), ...ownSetting }));
     app.use(async (ctx) => {
+      ctx.set(responseHeadersFor(seenInNode(ctx)));
       ctx.status = await answer(seenInNode(ctx));
       ctx.body = JSON.stringify(ctx.state.rateLimit ?? null);
     });

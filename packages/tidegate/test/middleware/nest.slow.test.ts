@@ -15,7 +15,7 @@ import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
 import type { Request, Response } from "express";
 import { RateLimitGuard, RateLimitModule, type RateLimitOptions } from "tidegate/nest";
-import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
+import { errorBody, listen, responseHeadersFor, seenInNode, translator } from "./adapter.ts";
 import type { ServerOptions } from "./contract-setup.ts";
 import { fastifyTrustOf } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
@@ -57,6 +57,9 @@ Catch(ErrorFilter)(ErrorFilter);
 function createCatchAllController(answer: Required<ServerOptions>["answer"]) {
   class Routes {
     async handle(request: Request, response: Response) {
+      for (const [name, value] of Object.entries(responseHeadersFor(seenInNode(request)))) {
+        response.header(name, value);
+      }
       response
         .status(await answer(seenInNode(request)))
         .send(JSON.stringify(request.rateLimit ?? null));

@@ -1,7 +1,7 @@
 // A function from Request to Response, in the terms of the middleware contract.
 
 import { decisionOf, type RateLimitOptions, type withRateLimit } from "tidegate/fetch";
-import { errorBody, seenInWeb, translator } from "./adapter.ts";
+import { errorBody, responseHeadersFor, seenInWeb, translator } from "./adapter.ts";
 import type { ServerOptions } from "./contract-setup.ts";
 import { proxyOptionsOf } from "./contract-setup.ts";
 
@@ -21,7 +21,10 @@ export function createHandler(
 ): Handler {
   const proxies = proxyOptionsOf(trustProxy);
   const respond: Handler = async (request) =>
-    Response.json(decisionOf(request) ?? null, { status: await answer(seenInWeb(request)) });
+    Response.json(decisionOf(request) ?? null, {
+      status: await answer(seenInWeb(request)),
+      headers: responseHeadersFor(seenInWeb(request)),
+    });
   const guarded = guards.reduceRight<Handler>(
     (inner, guard) => wrap(inner, { ...optionsOf(guard), ...proxies }),
     respond,

@@ -3,6 +3,7 @@
 import type { Decision } from "../../../decisions/decision.ts";
 import { HEADER_OPTIONS } from "../options/options.ts";
 import { denialAnswer } from "../response/denial-page.ts";
+import { isForSharedCaches } from "../response/shared-caches.ts";
 import type { WebExchange } from "./web-exchange.ts";
 
 /** The part of a `Framework` that these entry points share. A response exists only later, so they pass an exchange. */
@@ -22,8 +23,14 @@ export function denialResponse(request: Request, decision: Decision): Response {
   return new Response(body, { status, headers: { ...headers } });
 }
 
-/** Returns the response with these header fields: the same object if possible, and else a copy. */
+/**
+ * Returns the response with these header fields: the same object if possible, and else a copy. A response for shared
+ * caches gets none, unless they are those of a denial, which forbid caching.
+ */
 export function withHeaders(response: Response, headers: Record<string, string>): Response {
+  const isDenial = "Cache-Control" in headers;
+  if (!isDenial && isForSharedCaches((name) => response.headers.get(name))) return response;
+
   try {
     setHeaders(response, headers);
     return response;
