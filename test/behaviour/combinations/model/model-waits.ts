@@ -63,8 +63,8 @@ export function unitsAhead(model: Model, requests: readonly Request[]): number {
 }
 
 /**
- * In a Redis Cluster, each key has a hash slot of its own. A list asks the slot with the smallest limit first, and
- * stops if that denies. Returns the requests that are asked.
+ * In a Redis Cluster, each key has a hash slot of its own. A list reads them all, and asks only those that would
+ * deny, if there are any. Returns the requests that are asked.
  */
 export function askedAcrossSlots(
   model: Model,
@@ -76,16 +76,6 @@ export function askedAcrossSlots(
 
   const counted = targets.filter((target) => !isUncounted(target));
   const slots = [...Map.groupBy(counted, (target) => slotOf(target.requests[0]!)).values()];
-  const sizes = slots.map((slot) => Math.min(...slot.flatMap(sizesThatMayDeny)));
-  const firstSlot = slots[sizes.indexOf(Math.min(...sizes))]!;
-
-  const stopsAtFirst = slots.length > 1 && waitOfAll(model, firstSlot) > 0;
-  return stopsAtFirst ? firstSlot.flatMap((target) => target.requests) : requests;
-}
-
-function sizesThatMayDeny(target: Target): number[] {
-  if (target.policy.shadow) return [];
-  return target.limits
-    .filter(({ isSoft, unit }) => !isSoft && costIn(target, unit) > 0)
-    .map(({ size }) => size);
+  const denying = slots.filter((slot) => waitOfAll(model, slot) > 0);
+  return denying.length > 0 ? denying.flat().flatMap((target) => target.requests) : requests;
 }
