@@ -1,20 +1,24 @@
 """The Python middlewares beside features of Flask and Django that keep, replace or drop a response.
 
 A middleware holds a permit until the response is closed, so none of these features may lose it or release it early.
-A check of the same key shows whether the permit is free.
+A peek at the same key shows whether the permit is free.
 
 python.test.ts starts the service. Its policy "jobs" has one permit for each key, and "api" has 3 units.
 """
 
+import asyncio
 import gc
 import os
+import threading
 import time
 import unittest
 from wsgiref.util import FileWrapper
 
+from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse
+from django.test import AsyncRequestFactory
 from django.urls import path
 from django.views.decorators.cache import cache_page
 from flask import Flask, send_file
@@ -64,6 +68,34 @@ class Frameworks(unittest.TestCase):
 
             self.assertEqual(status, expected)
             self.assertTrue(client.peek("jobs", route), "the permit is free again")
+
+    def test_django_holds_the_permit_while_a_sync_view_outlasts_a_disconnect(self):
+        has_begun, may_end = threading.Event(), threading.Event()
+
+        def view(_):
+            has_begun.set()
+            may_end.wait(20)
+            return HttpResponse("tide")
+
+        async def get_response(request):
+            return await sync_to_async(view)(request)
+
+        async def disconnect():
+            # Django's ASGI handler gives each request a thread, and cancels its task if the client leaves.
+            async with ThreadSensitiveContext():
+                task = asyncio.create_task(one_at_a_time(get_response)(AsyncRequestFactory().get("/left")))
+                await asyncio.to_thread(has_begun.wait, 20)
+                task.cancel()
+                await asyncio.sleep(0.3)
+                is_free = client.peek("jobs", "/left").allowed
+                may_end.set()
+                await asyncio.wait([task])
+                return is_free
+
+        self.assertFalse(asyncio.run(disconnect()))
+        deadline = time.monotonic() + 20
+        while not client.peek("jobs", "/left"):
+            self.assertLess(time.monotonic(), deadline, "the permit is free again")
 
     def test_flask_holds_the_permit_while_it_sends_a_file(self):
         app = Flask(__name__)

@@ -91,11 +91,24 @@ def _limit_async(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callabl
         try:
             await asyncio.sleep(decision.delay)
             return _finish_response(allowed, request, await view(request, *args, **kwargs))
+        except asyncio.CancelledError:
+            await _settle_after_thread(allowed)
+            raise
         except BaseException:
             allowed.settle_later()
             raise
 
     return limited
+
+
+async def _settle_after_thread(allowed: AllowedRequest) -> None:
+    """If the client disconnects, Django cancels the middleware, but a sync view runs on and must keep its permit."""
+    try:
+        if allowed.needs_settlement:
+            # All sync code of a request shares one thread, so this call waits for the view.
+            await sync_to_async(lambda: None)()
+    finally:
+        allowed.settle_later()
 
 
 def _build_call(guard: Guard[HttpRequest], request: HttpRequest) -> Json | None:

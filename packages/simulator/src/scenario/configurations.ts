@@ -1,6 +1,6 @@
 // The configurations that a scenario compares. The library checks their policies and their gossip.
 
-import { type CoordinationName, createLimiter, type PolicyOptions } from "tidegate";
+import { type CoordinationName, createLimiter, type PolicyOptions, TidegateError } from "tidegate";
 import type { GossipOptions } from "tidegate/gossip";
 import { type CompiledLimit, type Policy, validateGossip } from "tidegate/internal";
 import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/internal/options";
@@ -181,7 +181,13 @@ function tryRequest({ limits, plans = {} }: PolicyOptions, { cost, plan }: Check
     policies: { [POLICY]: { limits, plans } },
     telemetry: { onWarning() {} },
   });
-  limiter.checkNow({ policy: POLICY, key: "key", cost, plan });
+  try {
+    limiter.checkNow({ policy: POLICY, key: "key", cost, plan });
+  } catch (error) {
+    // A check of concurrency limits alone is rejected last, for its policy. A simulated node reserves instead.
+    const isAboutPermits = error instanceof TidegateError && error.field === "policy";
+    if (!isAboutPermits) throw error;
+  }
 }
 
 function listAllLimits({ limits, plans, overrides }: CompiledPolicy): CompiledLimit[] {

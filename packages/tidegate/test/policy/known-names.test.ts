@@ -100,15 +100,21 @@ test("a unit compiles only if a limit of the call has it", async () => {
 
   // A request may bring the unit in limits of its own, or give up the check with the type Cost.
   await limiter.check({ policy: "api", key, limits: [tokens], cost: { tokens: 1 } });
-  await limiter.check({ policy: "api", key, cost: { any: 1 } as Cost });
+  await assert.rejects(
+    limiter.check({ policy: "api", key, cost: { any: 1 } as Cost }),
+    INVALID_REQUEST,
+  );
 
   await assert.rejects(
     // @ts-expect-error A typo.
     limiter.check({ policy: "chat", key, cost: { cents: 1, tokns: 1 } }),
     INVALID_REQUEST,
   );
-  // @ts-expect-error This policy has no units.
-  await limiter.check({ policy: "api", key, cost: { tokens: 1 } });
+  await assert.rejects(
+    // @ts-expect-error This policy has no units.
+    limiter.check({ policy: "api", key, cost: { tokens: 1 } }),
+    INVALID_REQUEST,
+  );
   // @ts-expect-error A typo.
   await assert.rejects(limiter.settle(reservation, { tokns: 2 }), INVALID_REQUEST);
   await limiter.settle(reservation, { tokens: 2 });

@@ -122,6 +122,8 @@ test("a reservation keeps its limits, permits included", async () => {
 test("a check under nothing but permits charges nothing, so usage keeps the earlier plan", async () => {
   const { limiter } = createTestLimiter({ api: API }, { telemetry: { onWarning() {} } });
   await limiter.check({ ...ann, plan: "pro" });
+  // Such a check is rejected, unless the policy has changed.
+  limiter.setPolicy("api", API);
   await limiter.check({ ...ann, limits: [concurrency({ limit: 5, ttl: "1m" })] });
   assert.equal((await limiter.usage(ann)).plan, "pro");
 });

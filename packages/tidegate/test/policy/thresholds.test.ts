@@ -108,11 +108,13 @@ test("a denied list reports its crossing if another call keeps the count above t
   await limiter.check({ ...request, cost: 79 });
 
   // Each list has its own key, since a cached denial would take nothing.
-  const list = (key: string) => [request, { ...request, key, cost: 101 }];
-  assert.equal((await limiter.check(list("a"))).crossed, undefined);
+  // With an id, it charges both keys at once.
+  const checkList = (key: string) =>
+    limiter.check([request, { ...request, key, cost: 101 }], { id: key });
+  assert.equal((await checkList("a")).crossed, undefined);
 
   // The list's unit is the 80th, and the check adds the 81st before the list is undone.
-  const [denied, check] = await Promise.all([limiter.check(list("b")), limiter.check(request)]);
+  const [denied, check] = await Promise.all([checkList("b"), limiter.check(request)]);
 
   assert.equal(denied.allowed, false);
   assert.equal(denied.crossed?.[0]?.used, 80);

@@ -6,46 +6,76 @@
 // and lets 3 of them go on, for which the shared limit has room.
 
 import type { Decision } from "../../decisions/decision.ts";
+import { getOrCreate } from "../../platform/collections.ts";
+import { memoize } from "../../platform/memoize.ts";
+import { IS_WORKER } from "../../platform/node-module.ts";
+import type { Policy } from "../../policy/policy.ts";
 import type { Awaitable } from "../../ports/awaitable.ts";
-import type { CallPart, Group } from "../../ports/store.ts";
+import type { CallPart, Group, PolicyStore } from "../../ports/store.ts";
+
+export interface Start {
+  /** The groups that would deny the call, or else the one with the least room. */
+  readonly first: readonly Group[];
+  /** The groups whose server has not answered the read. */
+  readonly unanswered: readonly Group[];
+}
 
 /** The room of a group that would deny the call. */
 const NO_ROOM = -1;
 
-/** Returns the groups that would deny the call, or else the one with the least room. It changes nothing. */
-export async function findFirstGroups(groups: readonly Group[]): Promise<readonly Group[]> {
+const OUTAGE_SOURCES: readonly string[] = ["fallback", "fail-open", "fail-closed"];
+
+/** Reads the counts of the groups, and changes nothing. */
+export async function findStart(groups: readonly Group[]): Promise<Start> {
   const candidates = groups.filter((group) => group.some(canDeny));
-  if (candidates.length <= 1) return candidates;
+  if (candidates.length <= 1) return { first: candidates, unanswered: [] };
 
   // A caller who keeps sending after a denial must not cost the server a read each time.
-  const knownRooms = await measureRooms(candidates, peekInMemory);
-  const rooms = knownRooms.includes(NO_ROOM)
-    ? knownRooms
-    : await measureRooms(candidates, (part) => part.store.peek(part));
+  const knownToDeny = candidates.filter((group) => group.filter(canDeny).some(isDeniedInMemory));
+  if (knownToDeny.length > 0) return { first: knownToDeny, unanswered: [] };
 
-  const leastRoom = Math.min(...rooms);
-  const tightest = candidates.filter((_, index) => rooms[index] === leastRoom);
-  return leastRoom === NO_ROOM ? tightest : tightest.slice(0, 1);
-}
-
-/** Returns for each group how many more calls like this one it would allow. */
-function measureRooms(
-  groups: readonly Group[],
-  peek: (part: CallPart) => Awaitable<Decision | undefined>,
-): Promise<number[]> {
-  const measurePart = async (part: CallPart) => {
-    const decision = await peek(part);
-    if (decision === undefined) return Number.POSITIVE_INFINITY;
-    return decision.allowed ? decision.remaining / part.cost : NO_ROOM;
+  const readings = await Promise.all(candidates.map(readGroup));
+  const leastRoom = Math.min(...readings.map(({ room }) => room));
+  const tightest = readings.filter(({ room }) => room === leastRoom).map(({ group }) => group);
+  return {
+    first: leastRoom === NO_ROOM ? tightest : tightest.slice(0, 1),
+    unanswered: readings.filter(({ isUnanswered }) => isUnanswered).map(({ group }) => group),
   };
-  const measureGroup = async (group: Group) =>
-    Math.min(...(await Promise.all(group.filter(canDeny).map(measurePart))));
-  return Promise.all(groups.map(measureGroup));
 }
 
-function peekInMemory(part: CallPart): Awaitable<Decision | undefined> {
+/** `room` is the number of further calls like this one that the group would allow. */
+async function readGroup(group: Group) {
+  const parts = group.filter(canDeny);
+  const decisions = await Promise.all(parts.map(peekOnce));
+  const rooms = decisions.map(({ allowed, remaining }, index) =>
+    allowed ? remaining / parts[index]!.cost : NO_ROOM,
+  );
+  const isUnanswered = decisions.some(({ source }) => OUTAGE_SOURCES.includes(source));
+  return { group, room: Math.min(...rooms), isUnanswered };
+}
+
+const readsInFlight = memoize(
+  (_: PolicyStore) => new WeakMap<Policy, Map<string, Promise<Decision>>>(),
+);
+
+/** Calls share a read that is in flight, so that a flood or a common key costs one read for each round trip. */
+function peekOnce(part: CallPart): Awaitable<Decision> {
+  const { store, policy, key, cost, maxQueueMs } = part;
+  // A Cloudflare Worker may cancel a request without notice, and its read would then never end.
+  if (IS_WORKER) return store.peek(part);
+
+  const readsByPolicy = readsInFlight(store);
+  const reads = getOrCreate(readsByPolicy, policy, () => new Map<string, Promise<Decision>>());
+  const name = `${cost} ${maxQueueMs} ${key}`;
+  return getOrCreate(reads, name, () =>
+    Promise.resolve(store.peek(part)).finally(() => reads.delete(name)),
+  );
+}
+
+function isDeniedInMemory(part: CallPart): boolean {
   const { store } = part;
-  return store.findCachedDenial ? store.findCachedDenial(part) : store.peek(part);
+  const decision = store.findCachedDenial ? store.findCachedDenial(part) : store.peek(part);
+  return decision !== undefined && "allowed" in decision && !decision.allowed;
 }
 
 /** `maxCost` is infinite if all limits are soft. */

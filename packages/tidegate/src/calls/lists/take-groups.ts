@@ -6,13 +6,15 @@
 
 import { TidegateError } from "../../errors.ts";
 import { denies, mayBeRecorded, recordDecisions } from "../../ports/parts.ts";
-import type { Command, Group, Outcome, TakeOptions } from "../../ports/store.ts";
-import { findFirstGroups } from "./first-groups.ts";
+import type { Group, Outcome, TakeCommand, TakeOptions } from "../../ports/store.ts";
+import { findStart, type Start } from "./first-groups.ts";
 import type { AnsweredGroup } from "./groups.ts";
 import { undoGroups } from "./undo-groups.ts";
 
 /** A store returns a receipt for each charge, which a refund needs. It must outlive the wait for the slowest group. */
 const RECEIPT_TTL_US = 60_000_000;
+
+const ALL_AT_ONCE: Start = { first: [], unanswered: [] };
 
 /**
  * Takes the units of all groups or of none. Like take(), it writes the decisions into the parts.
@@ -24,11 +26,17 @@ export async function takeGroups(
   groups: readonly Group[],
   options: TakeOptions,
 ): Promise<Outcome[]> {
+  // Begin where a denial is most likely, so that a caller who is over its own limit never ties up shared units.
+  const { first, unanswered } = mustAskEveryGroup(options) ? ALL_AT_ONCE : await findStart(groups);
+
   // A rollback must cover every group that was charged, so a failure must not end the wait for the other answers.
   const errors: unknown[] = [];
   const tryGroup = async (parts: Group): Promise<AnsweredGroup | undefined> => {
     try {
-      const outcome = await parts[0]!.store.run(createTake(parts, allParts, options));
+      const take = createTake(parts, allParts, options);
+      const outcome = await parts[0]!.store.run(
+        unanswered.includes(parts) ? { ...take, skipsServer: true } : take,
+      );
       recordDecisions(parts, outcome);
       return { parts, outcome };
     } catch (error) {
@@ -39,13 +47,11 @@ export async function takeGroups(
   const tryAll = async (chosen: readonly Group[]) =>
     (await Promise.all(chosen.map(tryGroup))).filter((group) => group !== undefined);
 
-  // Begin where a denial is most likely, so that a caller who is over its own limit never ties up shared units.
-  const firstGroups = mustAskEveryGroup(options) ? [] : await findFirstGroups(groups);
-  const answered = await tryAll(firstGroups);
+  const answered = first.length > 0 ? await tryAll(first) : [];
 
   const isOver = errors.length > 0 || answered.some(({ parts }) => parts.some(denies));
   if (!isOver) {
-    answered.push(...(await tryAll(groups.filter((group) => !firstGroups.includes(group)))));
+    answered.push(...(await tryAll(groups.filter((group) => !first.includes(group)))));
   }
 
   const hasTakenNothing = isOver && answered.every(({ parts }) => parts.some(denies));
@@ -60,7 +66,7 @@ export async function takeGroups(
   return answered.map(({ outcome }) => outcome);
 }
 
-function createTake(parts: Group, allParts: Group, options: TakeOptions): Command {
+function createTake(parts: Group, allParts: Group, options: TakeOptions): TakeCommand {
   // A retry may get the recorded answer just before the record expires, and must still be able to roll back.
   const receiptUs = (options.record?.ttlUs ?? 0) + RECEIPT_TTL_US;
   return { kind: "take", parts, whole: allParts, receiptUs, ...options };

@@ -99,7 +99,8 @@ export class GuardedTakes {
   // Without the store
 
   #decideFromMemory(take: TakeCommand, circuit: Circuit): Outcome | undefined {
-    return circuit.isOpen ? this.#decideInOutage(take, circuit) : this.#findFreshDenial(take);
+    const isDown = circuit.isOpen || take.skipsServer;
+    return isDown ? this.#decideInOutage(take, circuit) : this.#findFreshDenial(take);
   }
 
   #decideInOutage(take: TakeCommand, circuit: Circuit, doubt?: Doubt): Outcome {

@@ -26,7 +26,7 @@ function start(t: TestContext, rejection?: () => Response) {
   const bodies: string[] = [];
   const send = limitModelFetch({
     ...setup.budget,
-    async fetch(input: RequestInfo, init?: RequestInit) {
+    async fetch(input: string | Request, init?: RequestInit) {
       received.push(new Request(input, init));
       bodies.push(await received.at(-1)!.text());
       const options = JSON.parse(bodies.at(-1)!).stream_options;

@@ -15,7 +15,6 @@ const IN_MEMORY_LIMIT = 100;
 const policies = {
   ...POLICIES,
   shadow: { limits, onStoreFailure: "deny", shadow: true },
-  // A list begins with its smallest enforced limit. The others have 10 units, so their store is asked before this.
   inMemory: {
     limits: [fixedWindow({ limit: IN_MEMORY_LIMIT, window: "1h" })],
     coordination: "local",
@@ -23,7 +22,7 @@ const policies = {
   hybrid: { ...POLICIES.allow, coordination: "hybrid", timeout: 50 },
 } as const;
 
-// `denial` is the answer after the limit in memory has been used up, with its HTTP status.
+// `denial` is the answer after the limit in memory has been used up, with its HTTP status, if the call asks all parts.
 const CASES = [
   {
     policy: "allow",
@@ -43,12 +42,11 @@ const CASES = [
     source: "fail-closed",
     denial: { source: "fail-closed", status: 503 },
   },
-  // A shadow policy goes last, so the denial does not need its store.
   {
     policy: "shadow",
     allowed: true,
     source: "fail-open",
-    denial: { source: "local", status: 429 },
+    denial: { source: "fail-open", status: 429 },
   },
 ];
 
@@ -64,7 +62,10 @@ for (const { policy, allowed, source, denial } of CASES) {
 
       const taken = allowed ? 1 : 0;
       await limiter.check({ ...inMemory, cost: IN_MEMORY_LIMIT - taken });
-      const denied = await limiter[call](list);
+      assert.partialDeepStrictEqual(await limiter[call](list), { allowed: false, source: "local" });
+
+      // A call with an id cannot stop at the denial in memory.
+      const denied = await limiter[call](list, { id: "order" });
       assert.partialDeepStrictEqual(denied, { allowed: false, source: denial.source });
       assert.equal(denialProblem(denied).status, denial.status);
       await limiter.close();
