@@ -43,7 +43,7 @@ it("a Request is counted and sent unchanged; other URLs pass", async (t) => {
   assert.deepEqual(reports, []);
 
   // A call whose cost is unknown passes with a warning. A model call that cannot be read is not sent.
-  await send("http://model.test/v1/images/generations", init);
+  await send("http://model.test/v1/files", init);
   assert.equal((await send(`http://model.test${CHAT}`, { ...init, body: "[]" })).status, 400);
   assert.deepEqual(sent, [init.body, init.body, "", init.body, init.body]);
   assert.equal((await inUse("bob")).output, 2 * 3);

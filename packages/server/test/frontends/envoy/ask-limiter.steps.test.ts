@@ -1,6 +1,6 @@
 // One request from Envoy has several descriptors, and each becomes a call of the limiter: a check, peek, charge or
 // refund. askLimiter() runs them in steps, and countSteps() predicts how many round trips to the store that takes in a
-// row. With a store that hangs, each round trip lasts exactly one timeout, so the tests count the timeouts.
+// row. The store here answers each round trip just before its timeout, and the tests count these answers.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -15,7 +15,7 @@ import {
 /** How long the limiter waits for its store. */
 const TIMEOUT_MS = 50;
 /** Ends the test if the answer never comes. */
-const MAX_TIMEOUTS = 30;
+const MAX_ROUND_TRIPS = 30;
 
 /** The kinds of the descriptors in one request. */
 const KINDS = [
@@ -36,7 +36,7 @@ function callsOf(kinds: string): DescriptorCall[] {
 
 for (const kinds of KINDS) {
   for (const slots of ["one slot", "several slots"]) {
-    test(`a hung store takes one timeout for each counted step: ${kinds}, in ${slots}`, async () => {
+    test(`a slow store takes one round trip for each counted step: ${kinds}, in ${slots}`, async () => {
       const { limiter, store, timer } = createHybridNodes(undefined, { coordination: "central" });
       const calls = callsOf(kinds);
       // As in a Redis Cluster, where each key may be in another hash slot and needs its own call.
@@ -51,13 +51,16 @@ for (const kinds of KINDS) {
       // Let the first step reach the store before the clock moves.
       await settled();
 
-      let timeouts = 0;
-      while (!isDone && timeouts < MAX_TIMEOUTS) {
-        await timer.advanceMs(TIMEOUT_MS).then(settled);
-        timeouts += 1;
+      let roundTrips = 0;
+      while (!isDone && roundTrips < MAX_ROUND_TRIPS) {
+        await timer.advanceMs(TIMEOUT_MS - 1);
+        store.thaw();
+        store.set("hung");
+        await settled();
+        roundTrips += 1;
       }
 
-      assert.equal(timeouts, countSteps(calls, limiter));
+      assert.equal(roundTrips, countSteps(calls, limiter));
     });
   }
 }

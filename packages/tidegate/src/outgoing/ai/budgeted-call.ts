@@ -104,12 +104,30 @@ export class BudgetedCall {
   ): Promise<Decision> {
     const { limiter } = this.#context.options;
     const { keys, maxWaitMs, request } = this.#planned;
-    const requests = keys.map((key, index) => ({ ...key, cost: costs[index]! }));
+    const countsOnlyCalls = this.#countsOnlyCalls();
+    const requests = keys.map((key, index) => ({
+      ...key,
+      cost: countsOnlyCalls ? 1 : costs[index]!,
+    }));
     const options = request.signal ? { signal: request.signal } : {};
 
     return maxWaitMs > 0
       ? limiter.schedule(requests, whileHeld, { ...options, maxWait: `${maxWaitMs}ms` })
       : scheduleSoon(limiter, requests, whileHeld, options);
+  }
+
+  /**
+   * The limiter rejects a cost by unit if no limit has a unit, because the unit was probably forgotten. But a provider
+   * may limit only the number of calls, and a concurrency limit is never meant for tokens.
+   */
+  #countsOnlyCalls(): boolean {
+    const { keys, account } = this.#planned;
+    return this.#describePolicies().every(({ limits }, index) => {
+      const isAccount = keys[index] === account;
+      const countsCalls = ({ unit, algorithm }: (typeof limits)[number]) =>
+        unit === undefined && (isAccount || algorithm === "concurrency");
+      return limits.length > 0 && limits.every(countsCalls);
+    });
   }
 
   /** Runs while the reservation is held: hands a turn to the adapter, waits for its end, and settles. */

@@ -4,6 +4,7 @@
 // input, 0.1 from the cache, and 10 as output.
 
 import assert from "node:assert/strict";
+import { concurrency, createLimiter, fixedWindow } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
 import { describe, it } from "vitest";
 import {
@@ -347,5 +348,28 @@ it("by default, rejects a POST that would escape a budget of money, and no other
     const send = limitModelFetch({ ...budget, ...options, fetch: async () => new Response() });
     const response = await send(`http://model.test${path}`, { method: "POST" });
     assert.equal(response.status, status, `${path} ${JSON.stringify(options)}`);
+  }
+});
+
+it("rejects a budget without any unit, unless it limits only running calls or the provider's", async (t) => {
+  const limiter = createLimiter({
+    policies: {
+      calls: { limits: [fixedWindow({ limit: 100_000, window: "1d" })] },
+      running: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
+    },
+  });
+  const calls = { policy: "calls", key: "ada" };
+
+  for (const [options, status] of [
+    [{ budgets: calls }, 500],
+    [{ budgets: { policy: "running", key: "ada" } }, 200],
+    [{ budgets: [], provider: calls }, 200],
+  ] as const) {
+    const { call, reports } = setUp(t, { limiter, ...options });
+    const response = await call(() => Response.json(reported({})));
+    await response.text();
+
+    assert.equal(response.status, status);
+    assert.match(reports.join(), status === 200 ? /^$/ : /set the unit on the limit/);
   }
 });
