@@ -9,7 +9,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
-import type { Policy } from "../../policy/policy.ts";
+import { isNever, type Policy } from "../../policy/policy.ts";
 import type { Awaitable } from "../../ports/awaitable.ts";
 import type { CallPart, Group, PolicyStore } from "../../ports/store.ts";
 
@@ -73,7 +73,9 @@ function peekOnce(part: CallPart): Awaitable<Decision> {
 }
 
 function isDeniedInMemory(part: CallPart): boolean {
-  const { store } = part;
+  const { store, policy, cost } = part;
+  if (isNever(policy, cost)) return true;
+
   const decision = store.findCachedDenial ? store.findCachedDenial(part) : store.peek(part);
   return decision !== undefined && "allowed" in decision && !decision.allowed;
 }

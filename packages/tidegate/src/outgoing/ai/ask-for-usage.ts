@@ -1,5 +1,5 @@
 // A stream of OpenAI's Chat Completions reports its tokens only if the request asks for them. Without that report, the
-// charge would be a guess. So we ask on the caller's behalf, and hide-usage.ts takes the report out of the stream again.
+// charge would be a guess. So we ask on the caller's behalf, and hide-usage.ts removes the report again.
 
 import { isObjectLike } from "../../platform/untyped.ts";
 import type { Json } from "./json.ts";

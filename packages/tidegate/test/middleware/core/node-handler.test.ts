@@ -1,5 +1,5 @@
-// Express and Fastify hide the end of a handler, so the middleware infers it from the response. In each test, the client
-// disconnects, and the permit must come back when the handler ends: neither earlier, nor only with its ttl of an hour.
+// Express and Fastify hide the end of a handler, so the middleware infers it from the response. Each client here
+// disconnects, and its permit must come back when the handler ends: neither earlier, nor only with its ttl of an hour.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
