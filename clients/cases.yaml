@@ -520,6 +520,11 @@ cases:
     - { check: { policy: api }, expect: { source: local, remaining: 0 } }
     - { warnings: {}, expect: { count: 0 } }
 
+  a request that would limit nothing is rejected with the remedy:
+    - open: {}
+    - { check: { policy: jobs }, expect: { error: /reserve and settle/ } }
+    - { check: { policy: api, cost: { tokens: 5 } }, expect: { error: /set the unit/ } }
+
   an odd key neither opens the circuit nor escapes its limit:
     - open: {}
     - { check: { policy: api, key: "" }, times: 6, expect: { error: /key/ } }
