@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { type Change, drawHistory, type History, type Step } from "./draw-history.ts";
 import { drawPlainHistory } from "./draw-plain-history.ts";
+import { limitsNothing } from "./model/model-calls.ts";
 import { runCreditHistory } from "./run-credit-history.ts";
 import { runFollowUp } from "./run-follow-ups.ts";
 import { runBlock, runRead, runRefund, runReset } from "./run-key-steps.ts";
@@ -76,7 +77,14 @@ async function runStep(session: Session, step: Step): Promise<void> {
   session.selectFrontend(frontend);
   session.report.push(`${world.nowMs() % DAY_MS} ms: ${JSON.stringify(action)}`);
 
-  await runAction(session, step);
+  try {
+    await runAction(session, step);
+  } catch (error) {
+    // The model stays as it is, so later steps show whether the rejected call has taken anything.
+    const isRightlyRejected =
+      "requests" in step && limitsNothing(model, step.requests, String(error));
+    if (!isRightlyRejected) throw error;
+  }
   if (mustReachAllNodes(session, step)) await session.calmDown();
 }
 

@@ -104,6 +104,14 @@ function chargeLimits(
     .map((limit) => target.key.charge(limit, costIn(target, limit.unit), model.nowMs()));
 }
 
+/** Whether an error says that the requests would limit nothing, and their limits confirm it. */
+export function limitsNothing(model: Model, requests: readonly Request[], error: string): boolean {
+  const counted = model.openTargets(requests).filter((target) => !isUncounted(target));
+  const limits = counted.flatMap((target) => target.limits);
+  if (/a check holds no permit/.test(error)) return limits.every(({ isPermit }) => isPermit);
+  return /no limit of the policy \S+ has a unit/.test(error) && limits.every(({ unit }) => !unit);
+}
+
 function takesOnlyPermits(target: Target): boolean {
   if (isUncounted(target)) return true;
 
