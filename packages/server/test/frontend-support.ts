@@ -196,6 +196,11 @@ export function createFrontendContext(
       limiter,
       common,
     ),
+    plainKeys: {
+      mayHash: () => false,
+      isDue: () => false,
+      prepare: () => undefined,
+    } as unknown as FrontendContext["plainKeys"],
     node: node as unknown as ServiceNode,
     httpRoutes: {},
     grpcServices: [],
