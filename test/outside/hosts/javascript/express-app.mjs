@@ -29,7 +29,11 @@ app.get("/redirect", (_req, res) => res.redirect("/plain"));
 app.get("/error", () => Promise.reject(new Error("broken")));
 app.post("/echo", express.json(), (req, res) => res.json(req.body));
 app.post("/upload", multer().single("file"), (req, res) => res.json(req.file.size));
-app.get("/timeout/:id", timeout("500ms"), (req) => call(`gate/${req.params.id}`));
+app.get("/timeout/:id", timeout("500ms"), (req, res) => {
+  // This handler never responds, and connect-timeout does not either once the caller has left.
+  res.on("close", () => res.end());
+  return call(`gate/${req.params.id}`);
+});
 app.get("/long", (_req, res) => res.send(TEXT));
 app.get("/gzip", (_req, res) => res.set("content-encoding", "gzip").send(gzipSync(TEXT)));
 app.use("/proxy", createProxyMiddleware({ target: UP }));
