@@ -9,7 +9,9 @@ import { isOwnCloseListener, watchExchange } from "./node-exchange.ts";
 /** Call it before the handler starts. */
 export function watchNodeHandler(req: IncomingMessage, res: ServerResponse): HandlerState {
   const handler = new HandlerState();
-  if (res.writableEnded) return handler;
+  // The response of a WebSocket is never ended. Its permit belongs to the connection.
+  const isUpgrade = Reflect.get(req, "upgrade") === true;
+  if (res.writableEnded || isUpgrade) return handler;
 
   handler.start();
   endAfterCall(handler, res, "end");
