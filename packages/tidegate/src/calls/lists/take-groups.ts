@@ -6,12 +6,15 @@
 
 import { TidegateError } from "../../errors.ts";
 import { denies, mayBeRecorded, recordDecisions } from "../../ports/parts.ts";
-import type { Command, Group, Outcome, TakeOptions } from "../../ports/store.ts";
+import type { Group, Outcome, TakeCommand, TakeOptions } from "../../ports/store.ts";
+import { findStart, type Start } from "./first-groups.ts";
 import type { AnsweredGroup } from "./groups.ts";
 import { undoGroups } from "./undo-groups.ts";
 
 /** A store returns a receipt for each charge, which a refund needs. It must outlive the wait for the slowest group. */
 const RECEIPT_TTL_US = 60_000_000;
+
+const ALL_AT_ONCE: Start = { first: [], unanswered: [] };
 
 /**
  * Takes the units of all groups or of none. Like take(), it writes the decisions into the parts.
@@ -23,11 +26,17 @@ export async function takeGroups(
   groups: readonly Group[],
   options: TakeOptions,
 ): Promise<Outcome[]> {
+  // Begin where a denial is most likely, so that a caller who is over its own limit never ties up shared units.
+  const { first, unanswered } = mustAskEveryGroup(options) ? ALL_AT_ONCE : await findStart(groups);
+
   // A rollback must cover every group that was charged, so a failure must not end the wait for the other answers.
   const errors: unknown[] = [];
   const tryGroup = async (parts: Group): Promise<AnsweredGroup | undefined> => {
     try {
-      const outcome = await parts[0]!.store.run(createTake(parts, allParts, options));
+      const take = createTake(parts, allParts, options);
+      const outcome = await parts[0]!.store.run(
+        unanswered.includes(parts) ? { ...take, skipsServer: true } : take,
+      );
       recordDecisions(parts, outcome);
       return { parts, outcome };
     } catch (error) {
@@ -35,20 +44,18 @@ export async function takeGroups(
       return undefined;
     }
   };
+  const tryAll = async (chosen: readonly Group[]) =>
+    (await Promise.all(chosen.map(tryGroup))).filter((group) => group !== undefined);
 
-  // The smallest limit is usually the caller's own, and the larger ones are shared. Ask it first, so that a caller who
-  // is over its limit never ties up units that others need.
-  let smallest: AnsweredGroup | undefined;
-  if (!mustAskEveryGroup(options)) {
-    smallest = await tryGroup(findGroupWithSmallestLimit(groups));
-    if (smallest === undefined) throw errors[0];
-    if (smallest.parts.some(denies)) return [smallest.outcome];
+  const answered = first.length > 0 ? await tryAll(first) : [];
+
+  const isOver = errors.length > 0 || answered.some(({ parts }) => parts.some(denies));
+  if (!isOver) {
+    answered.push(...(await tryAll(groups.filter((group) => !first.includes(group)))));
   }
 
-  const attempts = groups.map((parts) => (parts === smallest?.parts ? smallest : tryGroup(parts)));
-  const answered = (await Promise.all(attempts)).filter((group) => group !== undefined);
-
-  if (needsRollback(allParts, errors, options)) {
+  const hasTakenNothing = isOver && answered.every(({ parts }) => parts.some(denies));
+  if (!hasTakenNothing && needsRollback(allParts, errors, options)) {
     const corrected = await undoGroups(allParts, answered, options);
     for (const part of allParts) part.decision = corrected.get(part);
   }
@@ -59,7 +66,7 @@ export async function takeGroups(
   return answered.map(({ outcome }) => outcome);
 }
 
-function createTake(parts: Group, allParts: Group, options: TakeOptions): Command {
+function createTake(parts: Group, allParts: Group, options: TakeOptions): TakeCommand {
   // A retry may get the recorded answer just before the record expires, and must still be able to roll back.
   const receiptUs = (options.record?.ttlUs ?? 0) + RECEIPT_TTL_US;
   return { kind: "take", parts, whole: allParts, receiptUs, ...options };
@@ -94,16 +101,4 @@ function needsRollback(allParts: Group, errors: readonly unknown[], options: Tak
 /** Whether a store rejected the id because a different request has used it. No retry can succeed after that. */
 function isIdConflict(error: unknown): boolean {
   return error instanceof TidegateError && error.code === "INVALID_REQUEST";
-}
-
-function findGroupWithSmallestLimit(groups: readonly Group[]): Group {
-  return groups.reduce((smallest, group) =>
-    enforcedLimitOf(group) < enforcedLimitOf(smallest) ? group : smallest,
-  );
-}
-
-/** Returns the smallest limit that could deny a group, or Infinity. `maxCost` already leaves out soft limits. */
-function enforcedLimitOf(group: Group): number {
-  const enforced = group.filter(({ policy, cost }) => !policy.shadow && cost !== 0);
-  return Math.min(...enforced.map(({ policy }) => policy.maxCost));
 }

@@ -20,6 +20,8 @@ export interface Api {
   readonly maxOutput: (body: Json) => number | undefined;
   /** Creates the reader for the response to one request. */
   readonly createReader: (body: Json) => EventReader;
+  /** Whether a stream reports its usage only if the request sets `stream_options.include_usage`. */
+  readonly hasOptionalUsage?: boolean;
   /** Whether it is Ollama's own API. That streams by default, and has its own form of an error. */
   readonly isOllama?: boolean;
   /** Whether it returns vectors, and so has neither output tokens nor a stream by default. */
@@ -32,6 +34,7 @@ export const APIS: readonly Api[] = [
     path: /\/completions$/,
     maxOutput: (body) => maximumIn(body, ["max_completion_tokens", "max_tokens"]),
     createReader: createChatReader,
+    hasOptionalUsage: true,
   },
   {
     path: /\/responses(?:\/compact)?$/,
@@ -69,6 +72,19 @@ export const APIS: readonly Api[] = [
 
 /** POSTs that run no model: counts of tokens, and Ollama's description of a model. */
 export const NO_MODEL_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
+
+/**
+ * POSTs that cost money, but that no API above counts: images, audio, videos, batches, fine-tuning and assistants. The
+ * common words need the prefix /v1, because a limited `fetch` may replace the global one, and call other services too.
+ */
+export const PAID_PATHS: readonly RegExp[] = [
+  /\/images\/(?:generations|edits|variations)$/,
+  /\/audio\/(?:speech|transcriptions|translations)$/,
+  /\/v1\/videos(?:\/[^/]+\/remix)?$/,
+  /\/v1\/(?:messages\/)?batches$/,
+  /\/fine_tuning\/jobs$/,
+  /\/v1\/threads\/(?:[^/]+\/)?runs$/,
+];
 
 /** Any path of Ollama's own API, even one that is not counted. */
 export const OLLAMA_PATH = /\/api\/\w+$/;
