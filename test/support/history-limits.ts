@@ -118,7 +118,9 @@ function limitArbitraries(options: {
     // Above 20, requests share spans. The larger limit is still small enough to be reached.
     "sliding-window": fc
       .tuple(windowRule, fc.constantFrom(0, 20))
-      .map(([rule, more]) => slidingWindow({ ...rule, limit: Math.min(rule.limit + more, MAX_UNITS) })),
+      .map(([rule, more]) =>
+        slidingWindow({ ...rule, limit: Math.min(rule.limit + more, MAX_UNITS) }),
+      ),
     "sliding-log": named(windowRuleArbitrary).map((rule) => slidingLog(rule)),
     "calendar-window": named<CalendarWindowOptions>(
       calendarRuleArbitrary,

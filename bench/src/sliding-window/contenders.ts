@@ -15,8 +15,6 @@ export interface Rule {
 /** Returns whether a request of a caller is allowed. */
 export type Decide = (key: string) => Promise<boolean>;
 
-
-
 export const CONTENDERS: Readonly<Record<string, (rule: Rule, redis: RedisServer) => Decide>> = {
   Tidegate({ limit, windowMs }) {
     const limiter = createLimiter({

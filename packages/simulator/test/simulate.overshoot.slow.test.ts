@@ -139,7 +139,10 @@ test("a flood on all nodes gets no more of a sliding window than of a fixed one"
   const sliding = await runOnFive(SLIDING, flood);
   const fixed = await runOnFive(FIXED, flood);
   assert.ok(sliding.allowedUnits >= sliding.idealUnits, `${sliding.allowedUnits}`);
-  assert.ok(sliding.allowedUnits <= fixed.allowedUnits, `${sliding.allowedUnits} of ${fixed.allowedUnits}`);
+  assert.ok(
+    sliding.allowedUnits <= fixed.allowedUnits,
+    `${sliding.allowedUnits} of ${fixed.allowedUnits}`,
+  );
 });
 
 const MIN_CREDIT = { coordination: "hybrid", maxOvershoot: 0.25, minCredit: 5 } as const;

@@ -54,7 +54,7 @@ function replayUsage(
   }));
   const moments = [...requests, ...starts].sort(byTime);
 
-  const count = createUsageCounter(limit, moments[0]!.atUs + skewUs);
+  const count = createUsageCounter(limit, moments[0]!.atUs + skewUs, "upper");
   const readings: Reading[] = [];
   const periods: Period[] = [];
   for (const moment of moments) {

@@ -17,6 +17,8 @@ export interface AllowedRequest {
   readonly forgivenAbove?: number;
 }
 
+type Bound = "lower" | "upper";
+
 export interface Excess {
   /** The largest excess over the limit and its allowance. */
   readonly units: number;
@@ -38,7 +40,7 @@ export function findExcess(
   requests: readonly AllowedRequest[],
   allowance = 0,
 ): Excess {
-  const count = createUsageCounter(limit, requests[0]?.atUs ?? 0);
+  const count = createUsageCounter(limit, requests[0]?.atUs ?? 0, "lower");
   return findExcessOfCounter(count, requests, { capacity: limit.limit, allowance });
 }
 
@@ -60,8 +62,15 @@ export function findExcessOfCounter(
   return { units, trueUs };
 }
 
-/** @param startUs the time of the first request. */
-export function createUsageCounter(limit: CompiledLimit, startUs: number): UsageCounter {
+/**
+ * @param startUs the time of the first request.
+ * @param bound whether to return the fewest or the most units that a sliding window may count.
+ */
+export function createUsageCounter(
+  limit: CompiledLimit,
+  startUs: number,
+  bound: Bound,
+): UsageCounter {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -73,7 +82,7 @@ export function createUsageCounter(limit: CompiledLimit, startUs: number): Usage
       return alignedWindowCounter(limit);
     case "sliding-window":
       if (limit.hasCounters) return slidingWindowCounter(limit.windowUs);
-      return slidingLogCounter(shortestCountUs(limit));
+      return slidingLogCounter(lifeOfUnitUs(limit, bound));
     case "sliding-log":
       return slidingLogCounter(limit.windowUs);
     case "concurrency":
@@ -82,8 +91,9 @@ export function createUsageCounter(limit: CompiledLimit, startUs: number): Usage
 }
 
 /** Each unit counts for the length of a sliding window, give or take a twentieth. A limit of up to 20 is exact. */
-function shortestCountUs({ limit, windowUs }: CompiledLimit): number {
-  return limit <= 20 ? windowUs : 0.95 * windowUs;
+function lifeOfUnitUs({ limit, windowUs }: CompiledLimit, bound: Bound): number {
+  if (limit <= 20) return windowUs;
+  return (bound === "lower" ? 0.95 : 1.05) * windowUs;
 }
 
 /** Returns a number that identifies the window of a time. */

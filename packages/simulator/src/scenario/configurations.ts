@@ -195,7 +195,8 @@ function listAllLimits({ limits, plans, overrides }: CompiledPolicy): CompiledLi
   const ofOverrides = new Set(
     [...overrides.entries()].flatMap(({ effect }) => effect?.limits ?? []),
   );
-  return [limits, ...ofPlans, ...ofOverrides].flatMap((limitSet) => limitSet.limits);
+  const policies = [limits, ...ofPlans, ...ofOverrides].flatMap((limitSet) => limitSet.policies);
+  return policies.flatMap((policy) => policy.limits);
 }
 
 /** Creates a function that returns the limits of a request; undefined if an override decides it. */

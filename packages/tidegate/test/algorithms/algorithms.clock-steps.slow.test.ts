@@ -146,7 +146,12 @@ const maxOfWindow: MaxUnits = (limit, { forward, back }) => (2 + 2 * forward + b
 /** The limit. Each step forward can empty the log. */
 const maxOfLog: MaxUnits = (limit, { forward }) => (1 + forward) * limit;
 
-const FLOODS: { algorithm: AlgorithmName; maxOf: MaxUnits; shorterByUs?: number; share?: number }[] = [
+const FLOODS: {
+  algorithm: AlgorithmName;
+  maxOf: MaxUnits;
+  shorterByUs?: number;
+  share?: number;
+}[] = [
   { algorithm: "token-bucket", maxOf: maxOfBucket },
   { algorithm: "leaky-bucket", maxOf: maxOfBucket },
   { algorithm: "fixed-window", maxOf: maxOfWindow },

@@ -77,7 +77,9 @@ const SUBJECTS: Subject[] = [
   {
     algorithm: "sliding-window",
     // It is exact while fewer than 20 units are in use. sliding-window.properties.test.ts has the larger counts.
-    models: windowRule.map((rule) => modelOf(slidingWindow({ ...rule, limit: 1 + (rule.limit % 4) }))),
+    models: windowRule.map((rule) =>
+      modelOf(slidingWindow({ ...rule, limit: 1 + (rule.limit % 4) })),
+    ),
     ...WINDOW_TRAITS,
     longestWaitUs: oneWindowUs,
   },

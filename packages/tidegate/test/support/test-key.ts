@@ -101,7 +101,10 @@ export interface OpenKey {
 }
 
 /** Creates a key that was never seen; a test may assign another `limit`, which keeps the state. */
-export function createOpenKey(limit: Limit, state = freshState([numbersOf(limit)], 0)): OpenKey & { limit: Limit } {
+export function createOpenKey(
+  limit: Limit,
+  state = freshState([numbersOf(limit)], 0),
+): OpenKey & { limit: Limit } {
   const { numbers } = state;
   const waits = new Float64Array(1);
   const compiled = (): ReturnType<typeof numbersOf>[] => [numbersOf(key.limit)];

@@ -180,7 +180,9 @@ export function giveSlidingWindow(
       left -= giveFromSpan(limit, state, index, left);
     }
   } else if (takenAt > expiredUpTo(limit, state)) {
-    const index = listSpans(state).findIndex(({ first, last }) => first <= takenAt && takenAt <= last);
+    const index = listSpans(state).findIndex(
+      ({ first, last }) => first <= takenAt && takenAt <= last,
+    );
     if (index >= 0) giveFromSpan(limit, state, index, units);
   }
   summarize(limit, state);

@@ -4,6 +4,7 @@
 // A register is one node's running total for a key. The rig can add registers as if peers had sent them.
 
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
+import { withCounters } from "../../../src/algorithms/limits.ts";
 import type { Register } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
 import { CountingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
@@ -16,7 +17,6 @@ import {
 import type { NodeState } from "../../../src/coordination/gossip/counts/node-state.ts";
 import type { Limit } from "../../../src/index.ts";
 import { createPolicy, type Policy, withOtherLimits } from "../../../src/policy/policy.ts";
-import { withCounters } from "../../../src/algorithms/limits.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";

@@ -147,29 +147,33 @@ test("an id and a reservation last for their time after the wall clock was chang
 });
 
 for (const createLimit of [slidingLog, slidingWindow]) {
-test(`trap 15: a wall clock that jumps by 11 s does not change what ${createLimit.name} allows`, async () => {
-  const { limiter, time } = create({ log: { limits: [createLimit({ limit: 10, window: "10s" })] } });
-  let allowed = 0;
-  for (let step = 0; step < 200; step += 1) {
-    goToStep(time, step);
-    if ((await limiter.check({ policy: "log", key: "a" })).allowed) allowed += 1;
-  }
-  assert.equal(allowed, 20, "10 in each of two windows");
-});
+  test(`trap 15: a wall clock that jumps by 11 s does not change what ${createLimit.name} allows`, async () => {
+    const { limiter, time } = create({
+      log: { limits: [createLimit({ limit: 10, window: "10s" })] },
+    });
+    let allowed = 0;
+    for (let step = 0; step < 200; step += 1) {
+      goToStep(time, step);
+      if ((await limiter.check({ policy: "log", key: "a" })).allowed) allowed += 1;
+    }
+    assert.equal(allowed, 20, "10 in each of two windows");
+  });
 
-test(`a reservation finds its units in ${createLimit.name} after the wall clock was changed`, async () => {
-  const { limiter, time } = create({ log: { limits: [createLimit({ limit: 10, window: "1m" })] } });
-  const log = { policy: "log", key: "a" };
-  const earlier = await limiter.reserve({ ...log, cost: 5 });
-  time.passedUs = SECOND_US;
-  time.changedUs = -HOUR_US;
-  const later = await limiter.reserve({ ...log, cost: 3 });
+  test(`a reservation finds its units in ${createLimit.name} after the wall clock was changed`, async () => {
+    const { limiter, time } = create({
+      log: { limits: [createLimit({ limit: 10, window: "1m" })] },
+    });
+    const log = { policy: "log", key: "a" };
+    const earlier = await limiter.reserve({ ...log, cost: 5 });
+    time.passedUs = SECOND_US;
+    time.changedUs = -HOUR_US;
+    const later = await limiter.reserve({ ...log, cost: 3 });
 
-  time.changedUs = HOUR_US;
-  assert.equal((await limiter.settle(earlier, 1)).remaining, 6);
-  const { remaining, resetAfterMs } = await limiter.settle(later, 0);
-  assert.deepEqual({ remaining, resetAfterMs }, { remaining: 9, resetAfterMs: 59_000 });
-});
+    time.changedUs = HOUR_US;
+    assert.equal((await limiter.settle(earlier, 1)).remaining, 6);
+    const { remaining, resetAfterMs } = await limiter.settle(later, 0);
+    assert.deepEqual({ remaining, resetAfterMs }, { remaining: 9, resetAfterMs: 59_000 });
+  });
 }
 
 test("trap 15: a clock without steady() that steps back changes no bucket and no log", async () => {
