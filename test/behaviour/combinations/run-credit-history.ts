@@ -165,7 +165,7 @@ class KeyBounds {
   mayDeny(request: AllowedRequest): boolean {
     const requests = [...this.#allowed, request];
     for (const limit of this.#limits) {
-      const countUsed = createUsageCounter(limit, requests[0]!.atUs);
+      const countUsed = createUsageCounter(limit, requests[0]!.atUs, "upper");
       for (const earlier of requests) {
         const left = limit.limit - countUsed(earlier);
         const isRecent = earlier.atUs >= request.atUs - 2 * limit.windowUs;

@@ -7,7 +7,7 @@ import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { numbersOf } from "../support/numbers-of.ts";
-import { createOpenKey } from "../support/test-key.ts";
+import { createOpenKey, type OpenKey } from "../support/test-key.ts";
 import { START_US } from "../support/traffic.ts";
 
 const limitArbitrary = fc
@@ -38,14 +38,24 @@ const stepsArbitrary = fc.array(
   { minLength: 50, maxLength: 200 },
 );
 
-/** Runs the steps, and calls `inspect` before each request. It gets the units of an exact log over any length. */
-async function forEachRequest(inspect, { withSettlements }) {
+interface Moment {
+  key: OpenKey;
+  now: number;
+  cost: number;
+  limit: number;
+  windowUs: number;
+  /** The units of an exact log over any length. */
+  exactUsed: (lengthUs: number) => number;
+}
+
+/** Runs the steps, and calls `inspect` before each request. */
+async function forEachRequest(inspect: (moment: Moment) => void, { withSettlements = false }) {
   const property = fc.property(limitArbitrary, stepsArbitrary, (written, steps) => {
     const { limit, windowUs } = numbersOf(written);
     const key = createOpenKey(written);
-    const log = [];
+    const log: { at: number; units: number }[] = [];
     let now = START_US;
-    const exactUsed = (lengthUs) =>
+    const exactUsed = (lengthUs: number) =>
       log.reduce((sum, { at, units }) => (now - at < lengthUs ? sum + units : sum), 0);
 
     for (const { pause, share, settles } of steps) {

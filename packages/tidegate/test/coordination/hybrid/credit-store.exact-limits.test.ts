@@ -5,7 +5,7 @@
 // Two nodes share the store. `nodes.allowed(times, key, node)` sends checks, and counts the allowed ones.
 
 import assert from "node:assert/strict";
-import { calendarWindow, fixedWindow, type PolicyOptions, slidingWindow } from "tidegate";
+import { calendarWindow, fixedWindow, type PolicyOptions } from "tidegate";
 import { test } from "vitest";
 import { BUCKET, COUNT_NODES_MS, createHybridNodes } from "./hybrid-nodes.ts";
 
