@@ -1,6 +1,7 @@
 // Connects the shared logic of the middlewares to Fastify, for "tidegate/fastify" and "tidegate/nest".
 
-import type { FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyReply, FastifyRequest, RouteHandlerMethod } from "fastify";
+import { getOrCreate } from "../platform/collections.ts";
 import {
   clientKey,
   defaultKey,
@@ -43,7 +44,22 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
 function watchHandler(request: FastifyRequest, reply: FastifyReply): HandlerState {
   const handler = watchNodeHandler(request.raw, reply.raw);
   endAfterCall(handler, reply, "send");
+  getOrCreate(watchedHandlers, reply, () => []).push(handler);
   return handler;
+}
+
+const watchedHandlers = new WeakMap<FastifyReply, HandlerState[]>();
+
+/** If the client has left, Fastify does not even call `send` for an async handler that returns nothing. */
+export function withWatchedPromise(routeHandler: RouteHandlerMethod): RouteHandlerMethod {
+  return function (request, reply) {
+    const result = routeHandler.call(this, request, reply);
+    for (const handler of watchedHandlers.get(reply) ?? []) {
+      const end = () => handler.end();
+      if (result instanceof Promise) result.then(end, end);
+    }
+    return result;
+  };
 }
 
 const EXAMPLE = 'Fastify({ trustProxy: "10.0.0.0/8" })';

@@ -18,7 +18,7 @@ import {
   withOwnLimiter,
 } from "./core/options/short-form.ts";
 import { denialAnswer } from "./core/response/denial-page.ts";
-import { FASTIFY } from "./fastify-framework.ts";
+import { FASTIFY, withWatchedPromise } from "./fastify-framework.ts";
 import { addAfterRouteHooks, createConfigReader, type Hook } from "./fastify-hooks.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
@@ -85,8 +85,9 @@ export function rateLimit<Name extends string>(
     if (!app.hasRequestDecorator("rateLimit")) app.decorateRequest("rateLimit", undefined);
 
     // Create the hook of each route as it is added, so that mistakes in its options show at start.
-    app.addHook("onRoute", ({ config }) => {
-      hookForRoute(config?.tidegate);
+    app.addHook("onRoute", (route) => {
+      const isLimited = hookForRoute(route.config?.tidegate) !== undefined;
+      if (isLimited) route.handler = withWatchedPromise(route.handler);
     });
 
     const configOf = createConfigReader();

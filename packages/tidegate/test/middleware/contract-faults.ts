@@ -268,6 +268,25 @@ function describeDoubleCounting(serve: Serve): void {
     assert.equal(await remaining(limiter, "login"), 1);
   });
 
+  it("accepts a list's cost by unit if its only policy with that unit has been charged", async () => {
+    const tokens = {
+      limits: [{ algorithm: "fixed-window", limit: 99, window: "1m", unit: "tokens" }],
+    } as const;
+    const { limiter } = createSetup(undefined, { tokens });
+    const cost = () => ({ tokens: 5 });
+    const guard = { limiter, policy: "tokens", key: byUser, cost };
+    const list = {
+      limiter,
+      policy: ["tokens", "login"],
+      key: { tokens: byUser, login: byUser },
+      cost: { tokens: cost, login: cost },
+    };
+    const server = await serve({ guards: [guard, list] });
+
+    assert.equal(await statusOf(server), 200);
+    assert.equal(await remaining(limiter, "login"), 1);
+  });
+
   it("denies again if an earlier middleware has let a denied request proceed", async () => {
     const guard = { limiter: createSetup().limiter, policy: "api", key: byUser, cost: 4 };
     const server = await serve({ guards: [{ ...guard, onDenied: "pass" }, guard] });

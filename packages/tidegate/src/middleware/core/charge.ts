@@ -114,3 +114,16 @@ export function validateKey(key: unknown): string {
     "return a key for every request, such as clientIp(req) for anonymous callers, or exclude requests with skip";
   throw invalid({ path: ["key"], expected, remedy }, "INVALID_REQUEST");
 }
+
+/**
+ * A list may give all its policies one cost by unit, as long as one of them has a unit. For a charge that is sent
+ * without the others, this replaces such a cost by the 1 that it stands for.
+ */
+export function withoutUnusedUnits(charge: Charge): Charge {
+  const { request, description } = charge;
+  // A client of the service may not know the limits yet.
+  const { limits } = description;
+  const mayHaveUnit = limits.length === 0 || limits.some(({ unit }) => unit !== undefined);
+  if (mayHaveUnit || typeof request.cost !== "object") return charge;
+  return { ...charge, request: { ...request, cost: 1 } };
+}

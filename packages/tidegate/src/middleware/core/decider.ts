@@ -9,7 +9,12 @@ import { type QueueHints, SHORT_QUEUE } from "../../policy/hints.ts";
 import { reportOnce } from "../../runtime/misuse.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type Charge, createChargeOrDefaultPlan, requestsOf } from "./charge.ts";
+import {
+  type Charge,
+  createChargeOrDefaultPlan,
+  requestsOf,
+  withoutUnusedUnits,
+} from "./charge.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Framework } from "./framework.ts";
 import type { GuardResult } from "./guard-result.ts";
@@ -56,8 +61,9 @@ export class Decider<Request extends object, Response> {
     const framework = this.#framework;
 
     const visit = visitOf(request)!;
-    const charges = allCharges.filter((charge) => !isAlreadyPaid(visit, this.#limiter, charge));
-    if (charges.length === 0) return "proceed";
+    const unpaid = allCharges.filter((charge) => !isAlreadyPaid(visit, this.#limiter, charge));
+    if (unpaid.length === 0) return "proceed";
+    const charges = unpaid.length < allCharges.length ? unpaid.map(withoutUnusedUnits) : unpaid;
 
     const askedAtUs = this.#clock.steady();
     const decision = await this.#checkOrReserve(request, response, charges);

@@ -15,6 +15,11 @@ export function watchNodeHandler(req: IncomingMessage, res: ServerResponse): Han
 
   handler.start();
   endAfterCall(handler, res, "end");
+  endAfterCall(handler, res, "destroy");
+  let isPiped = false;
+  res.once("pipe", () => {
+    isPiped = true;
+  });
 
   const emitters = [req, res, req.socket];
   const earlierListeners = listCloseListeners(emitters);
@@ -23,19 +28,21 @@ export function watchNodeHandler(req: IncomingMessage, res: ServerResponse): Han
   exchange.onceOver(() => {
     if (!exchange.abandoned()) return;
 
-    // The handler of a stream usually stops in a listener for "close", and never calls end(). So does pipe().
+    // The handler of a stream usually stops in a listener for "close", and never calls end(). A pipe always does. If a
+    // handler throws after its first write, Express closes the connection instead of answering.
     const listensForClose = listCloseListeners(emitters).some(
       (listener) => !earlierListeners.includes(listener),
     );
-    if (res.headersSent && listensForClose) {
+    const isClosedByServer = !req.socket?.readableEnded && !req.socket?.errored;
+    if (isPiped || (res.headersSent && (listensForClose || isClosedByServer))) {
       handler.end();
       return;
     }
 
     // A later middleware, such as `compression`, may have wrapped end(), and may not pass the call on any more.
     endAfterCall(handler, res, "end");
-    endAfterCall(handler, res, "destroy");
     res.once("pipe", () => handler.end());
+    if (res.headersSent) endAfterCall(handler, req.socket, "destroy");
   });
   return handler;
 }

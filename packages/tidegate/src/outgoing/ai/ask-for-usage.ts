@@ -2,7 +2,7 @@
 // charge would be a guess. So we ask on the caller's behalf, and hide-usage.ts removes the report again.
 
 import { isObjectLike } from "../../platform/untyped.ts";
-import type { Json } from "./json.ts";
+import { type Json, parseObject } from "./json.ts";
 import { quotedOutput } from "./provider-failure.ts";
 
 /** A request that has not been sent yet. */
@@ -47,9 +47,11 @@ export class UsageAsker {
       return { response: first, hasAddedUsage: true };
     }
 
-    // An error that quotes the model's output has been billed, and must not be repeated.
+    // An error that quotes the model's output has been billed, and one about another field would only come again.
     const responseBody = await first.clone().text().catch(String);
-    if (quotedOutput({ responseBody }) !== "") return { response: first, hasAddedUsage: false };
+    if (quotedOutput({ responseBody }) !== "" || namesOtherField(responseBody)) {
+      return { response: first, hasAddedUsage: false };
+    }
 
     // Not every server names the field in its error. But only a named one is certain enough to be remembered.
     const response = await request.send();
@@ -59,8 +61,14 @@ export class UsageAsker {
   }
 }
 
-function lacksUsage({ stream, stream_options: options }: Json): boolean {
-  return stream === true && options?.include_usage !== true;
+/** OpenRouter's callers ask with `usage.include`. */
+function lacksUsage({ stream, stream_options: options, usage }: Json): boolean {
+  return stream === true && options?.include_usage !== true && usage?.include !== true;
+}
+
+function namesOtherField(responseBody: string): boolean {
+  const field: unknown = parseObject(responseBody)?.error?.param;
+  return typeof field === "string" && field !== "" && !/stream_options|include_usage/.test(field);
 }
 
 /** A signature covers the body, which then must not change. */

@@ -10,7 +10,7 @@ import express from "express";
 import Fastify from "fastify";
 import { concurrency } from "tidegate";
 import { rateLimit } from "tidegate/express";
-import { rateLimitHook } from "tidegate/fastify";
+import { rateLimitHook, rateLimit as rateLimitPlugin } from "tidegate/fastify";
 import { describe, it, type TestContext } from "vitest";
 import { listen } from "../adapter.ts";
 import { createGate, createSetup, remaining } from "../contract-setup.ts";
@@ -72,6 +72,7 @@ describe("a stream in Express whose client leaves", () => {
     "end()": (res) => res.end(),
     "destroy()": (res) => res.destroy(),
     "a pipe": (res) => Readable.from(["rest"]).pipe(res),
+    "Express closes the socket after an error": (res) => res.req.socket.destroy(),
   };
   for (const [name, finish] of Object.entries(endings)) {
     it(`holds its permit while it goes on writing, until ${name}`, async (t) => {
@@ -84,6 +85,60 @@ describe("a stream in Express whose client leaves", () => {
       assert.equal(await freePermits(), 2);
     });
   }
+});
+
+it("releases the permit of a pipe whose client leaves before the first byte", async (t) => {
+  const { store, freePermits } = await leaveExpress(t, (_req, res) => new PassThrough().pipe(res));
+
+  await store.untilAsked("settle", 2);
+  assert.equal(await freePermits(), 2);
+});
+
+describe("a handler in Express that fails while its client stays", () => {
+  const failures: Record<string, Handler> = {
+    "throws after its first write": (_req, res) => {
+      res.write("1");
+      throw new Error("upstream failed");
+    },
+    "destroys its response": (_req, res) => res.destroy(),
+  };
+  for (const [name, handler] of Object.entries(failures)) {
+    it(`releases its permit if it ${name}`, async (t) => {
+      const { store, guards, freePermits } = createLimit();
+      const app = express().set("env", "test").use(rateLimit(guards[0]!)).use(handler);
+      const server = await listen(app);
+      t.onTestFinished(server.close);
+
+      await assert.rejects(fetch(server.url).then((response) => response.text()));
+
+      await store.untilAsked("settle", 1);
+      assert.equal(await freePermits(), 2);
+    });
+  }
+});
+
+it("Fastify's plugin sees the end of an async handler that returns nothing", async (t) => {
+  const { store, guards, freePermits } = createLimit();
+  const gate = createGate();
+  const closed = Promise.withResolvers<unknown>();
+  const app = Fastify();
+  await app.register(rateLimitPlugin(guards[0]!));
+  app.get("/", async (_request, reply) => {
+    closed.resolve(once(reply.raw, "close"));
+    await gate.answer();
+    reply.code(204);
+  });
+  const client = request(await app.listen({ host: "127.0.0.1", port: 0 })).on("error", () => {});
+  t.onTestFinished(() => app.close());
+
+  client.end();
+  await gate.untilBegun(1);
+  client.destroy();
+  await closed.promise;
+  assert.equal(await freePermits(), 1);
+
+  gate.open(0);
+  await store.untilAsked("settle", 1);
 });
 
 it("sees the end of a handler behind a middleware that keeps end() to itself", async (t) => {

@@ -114,3 +114,20 @@ it("does not repeat a request after another error, or one that the model has wor
     assert.equal(bodies.length, 1);
   }
 });
+
+it("does not repeat a request whose error names another field", async (t) => {
+  const error = { code: "context_length_exceeded", param: "messages" };
+  const { post, bodies } = start(t, () => Response.json({ error }, { status: 400 }));
+
+  assert.deepEqual(await (await post()).json(), { error });
+  assert.equal(bodies.length, 1);
+});
+
+it("leaves a request as it is if it asks for the usage in OpenRouter's way", async (t) => {
+  const { post, bodies } = start(t);
+  const body = '{"model":"m","stream":true,"usage":{"include":true}}';
+
+  await (await post(body)).text();
+
+  assert.deepEqual(bodies, [body]);
+});

@@ -75,15 +75,16 @@ export const NO_MODEL_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
 
 /**
  * POSTs that cost money, but that no API above counts: images, audio, videos, batches, fine-tuning and assistants. The
- * common words need the prefix /v1, because a limited `fetch` may replace the global one, and call other services too.
+ * common words need a prefix such as /v1, because a limited `fetch` may replace the global one, and call other services.
  */
 export const PAID_PATHS: readonly RegExp[] = [
   /\/images\/(?:generations|edits|variations)$/,
   /\/audio\/(?:speech|transcriptions|translations)$/,
-  /\/v1\/videos(?:\/[^/]+\/remix)?$/,
-  /\/v1\/(?:messages\/)?batches$/,
+  /\/(?:v1|openai)\/videos(?:\/[^/]+\/remix)?$/,
+  /\/(?:v1|openai)\/(?:messages\/)?batches$/,
   /\/fine_tuning\/jobs$/,
-  /\/v1\/threads\/(?:[^/]+\/)?runs$/,
+  /\/(?:v1|openai)\/threads\/(?:[^/]+\/)?runs(?:\/[^/]+\/submit_tool_outputs)?$/,
+  /\/(?:v1|openai)\/realtime\/calls$/,
 ];
 
 /** Any path of Ollama's own API, even one that is not counted. */
