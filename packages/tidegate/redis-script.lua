@@ -2842,7 +2842,7 @@ if nextKey or list and list[commandAt] then
                       local state = states[index]
                       local start, windowUs = state[1], limit.windowUs
                       local previousFirst = start - windowUs + math.floor((windowUs - 1) / state[3])
-                      local last = math.max(math.min(now, start + windowUs) - 1, start)
+                      local last = start + windowUs - 1
                       F[66](state, { F[68](state[3], previousFirst, start - 1), F[68](state[2], start, last) }) -- KeySpans.replaceAll, spread, spread
                     end
                   end
@@ -4920,7 +4920,7 @@ if nextKey or list and list[commandAt] then
         F[197] = function(count, limits) -- SameLimit.findBucketVersion
           local kept = count.limit.kind == 'bucket' and F[196]({ count }, limits) or {} -- SameLimit.keptCounts
           for index, limit in ipairs(limits) do
-            if kept[index] then return limit end
+            if kept[index] and count.limit.rate / count.limit.periodUs >= limit.rate / limit.periodUs then return limit end
           end
           return nil
         end
@@ -5026,5 +5026,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 9d348404c109f69af09de0335ba60d1f0912cf46 and "user_script:12", see line 12.
+-- If an error of Redis names the script 7e48d369f4b1f6b0eafb6b5a67f97c7aa20b95c1 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -186,6 +186,29 @@ function changingBucketsContract(numRuns: number, openStore: OpenStore): void {
     assert.equal(await countAllowed([large], { count: 10, from: 37 * SECOND }), 6);
   });
 
+  test("a larger bucket with a slower refill does not come back when a faster one is raised", async () => {
+    const hourly = (capacity: number, name?: string) =>
+      tokenBucket({ name, capacity, refill: "100/h" });
+    const changes = [
+      {
+        before: [tokenBucket({ capacity: 1_000, refill: "1000/30d" }), hourly(100)],
+        name: undefined,
+      },
+      { before: [tokenBucket({ name: "q", capacity: 1_000, refill: "1000/d" })], name: "q" },
+    ];
+    for (const { before, name } of changes) {
+      const { check, peek } = await openKey(openStore);
+      const hour = 3_600 * SECOND;
+      await check(0, policyOf(...before), 100);
+      await check(hour, policyOf(...before), 100);
+      for (let hours = 2; hours < 10; hours += 1) {
+        assert.ok((await check(hours * hour + hour, policyOf(hourly(100, name)), 60)).allowed);
+      }
+
+      assert.equal((await peek(11 * hour, policyOf(hourly(200, name)), 0)).remaining, 200);
+    }
+  });
+
   test("the larger bucket counts the true cost of a reservation under the smaller one", async () => {
     for (const used of [1, 4]) {
       const { check, peek, reserve, settle } = await openKey(openStore);

@@ -32,9 +32,14 @@ describe("a sliding window in Redis", { skip: withoutRedis }, () => {
     const store = openManualRedis(server, { now: () => nowUs }, "tidegate");
     return {
       async checkAt(seconds: number, cost = 1) {
-        nowUs = START_US + seconds * SECOND_US;
+        nowUs = START_US + Math.round(seconds * SECOND_US);
         await setRedisClock(server, nowUs);
         return store.check({ policy, key, cost });
+      },
+      async peekAt(seconds: number, cost: number) {
+        nowUs = START_US + Math.round(seconds * SECOND_US);
+        await setRedisClock(server, nowUs);
+        return store.peek({ policy, key, cost });
       },
       read: async () => (await server.client.getBuffer(name))!,
       write: (value: Buffer) => server.client.set(name, value),
@@ -50,6 +55,16 @@ describe("a sliding window in Redis", { skip: withoutRedis }, () => {
 
     assert.partialDeepStrictEqual(decision, { allowed: false, remaining: 10, retryAfterMs: 750 });
     assert.equal((await key.checkAt(15.75, 11)).allowed, true);
+  });
+
+  test("the wait that a peek names for two counters is true", async () => {
+    const key = openKey("peeked");
+    await key.write(encodeCounters(START_US, 100, 0));
+
+    const { retryAfterMs } = await key.peekAt(10, 50);
+
+    assert.equal((await key.peekAt(10 + (retryAfterMs! - 1) / 1_000, 50)).allowed, false);
+    assert.equal((await key.checkAt(10 + retryAfterMs! / 1_000, 50)).allowed, true);
   });
 
   test("a value begins with the counters that version 0.1 would have written", async () => {

@@ -29,9 +29,20 @@ export function keptCounts(
   });
 }
 
-/** Returns the index of the bucket in `limits` that is another version of the bucket `old`, or -1. */
+/**
+ * Returns the index of the bucket in `limits` that is another version of the bucket `old`, or -1. It must not refill
+ * faster: `old` could then never work off the units that it allows.
+ */
 export function findBucketVersion(old: CompiledLimit, limits: readonly CompiledLimit[]): number {
-  return isBucket(old) ? keptCounts([old], limits).indexOf(0) : -1;
+  if (!isBucket(old)) return -1;
+
+  const index = keptCounts([old], limits).indexOf(0);
+  const present = limits[index];
+  const keepsUp =
+    present !== undefined &&
+    isBucket(present) &&
+    old.units / old.periodUs >= present.units / present.periodUs;
+  return keepsUp ? index : -1;
 }
 
 function identityOf(limit: CompiledLimit): LimitIdentity {

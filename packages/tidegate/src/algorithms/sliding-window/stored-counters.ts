@@ -24,15 +24,16 @@ export function toCounters(limit: SlidingWindowLimit, spans: readonly WindowSpan
   return [start, total - earlier, Math.round((earlier * limit.windowUs) / coveredUs)];
 }
 
-/** Returns one span for each counter, over the part of its window that lies before `now`. */
+/** Returns one span for each counter, over its whole window. Units that are taken until its end join the second. */
 export function fromCounters(
   { windowUs }: SlidingWindowLimit,
   [start, count, previous]: Counters,
-  now: number,
 ): WindowSpan[] {
   // The estimate rounds up, so the first unit of the previous window leaves only after one step.
   const previousFirst = start - windowUs + Math.floor((windowUs - 1) / previous);
-  const last = Math.max(Math.min(now, start + windowUs) - 1, start);
-  const spans = [createSpan(previousFirst, start - 1, previous), createSpan(start, last, count)];
+  const spans = [
+    createSpan(previousFirst, start - 1, previous),
+    createSpan(start, start + windowUs - 1, count),
+  ];
   return spans.filter(({ units }) => units > 0);
 }

@@ -68,12 +68,12 @@ local function spread(units, first, last)
   return { first = first, last = last, units = units, steps = WindowSpan.countSteps(units, 1) }
 end
 
--- Gives a state one span for each counter, over the part of its window that lies before now.
+-- Gives a state one span for each counter, over its whole window. Units that are taken until its end join the second.
 local function convertCounters(limit, state)
   local start, windowUs = state[START], limit.windowUs
   -- The estimate rounds up, so the first unit of the previous window leaves only after one step.
   local previousFirst = start - windowUs + math.floor((windowUs - 1) / state[PREVIOUS])
-  local last = math.max(math.min(now, start + windowUs) - 1, start)
+  local last = start + windowUs - 1
   KeySpans.replaceAll(state, { spread(state[PREVIOUS], previousFirst, start - 1), spread(state[COUNT], start, last) })
 end
 

@@ -4,7 +4,7 @@
 // - The "rest" that was rounded off, in 1 / limit.units of a microsecond. At 3/s, one unit takes 333,333 µs and a rest
 //   of 1 third, so the rate never drifts.
 // - Its "peak": the units in use after the last take or refund, rounded up. Since then, the bucket has only refilled.
-//   Version 0.1 stored at least the capacity here, which is an upper bound.
+//   Version 0.1 stored at least the capacity here, so its buckets count as just emptied.
 //
 // They are stored as two integers, from numbers[at] on. The rest is below limit.units, so it shares the second one with
 // the peak: at 3/s, a peak of 10 and a rest of 2 are stored as 10 × 3 + 2.

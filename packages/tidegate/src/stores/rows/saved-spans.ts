@@ -36,10 +36,10 @@ export function restoreSpans(
   state: State,
   list: readonly number[] | undefined,
 ): void {
-  const { numbers, at, now } = state;
+  const { numbers, at } = state;
   const spans = list
     ? readSpans(list)
-    : fromCounters(limit, [numbers[at]!, numbers[at + 1]!, numbers[at + 2]!], now);
+    : fromCounters(limit, [numbers[at]!, numbers[at + 1]!, numbers[at + 2]!]);
 
   setSummary(state, 0, 0, 0);
   for (const [index, span] of spans.entries()) insertSpan(state, index, span);

@@ -119,10 +119,11 @@ function SameLimit.keptCounts(oldCounts, limits)
 end
 
 -- Returns the bucket among `limits` that is another version of the bucket of a count; nil if there is none.
+-- It must not refill faster: the old bucket could then never work off the units that it allows.
 function SameLimit.findBucketVersion(count, limits)
   local kept = count.limit.kind == 'bucket' and SameLimit.keptCounts({ count }, limits) or {}
   for index, limit in ipairs(limits) do
-    if kept[index] then
+    if kept[index] and count.limit.rate / count.limit.periodUs >= limit.rate / limit.periodUs then
       return limit
     end
   end
