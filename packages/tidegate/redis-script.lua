@@ -4163,7 +4163,8 @@ if nextKey or list and list[commandAt] then
           if n <= 142 then
             F[142] = function(count, limits) -- isLargerBucket
               local present = F[197](count, limits) -- SameLimit.findBucketVersion
-              return present and count.limit.capacity > present.capacity
+              if not present or count.limit.capacity < present.capacity then return false end
+              return count.limit.capacity > present.capacity or not F[190](count.limit, present) -- SameLimit.hasSamePace
             end
           elseif n <= 143 then
             F[143] = function(position, cost) -- checkOnce
@@ -5026,5 +5027,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 7e48d369f4b1f6b0eafb6b5a67f97c7aa20b95c1 and "user_script:12", see line 12.
+-- If an error of Redis names the script f22688b8670bcb819c09df0ad73f142afe4ea131 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

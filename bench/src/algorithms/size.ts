@@ -54,7 +54,8 @@ export const sizeBenchmark: Benchmark = {
         text:
           "With a token bucket, the same memory holds " +
           `${showGain(keysPerByte, "as many keys as with rate-limiter-flexible")}. A key takes more with a sliding ` +
-          "log, a concurrency limit or open reservations, because those store an entry for each request.",
+          "log, a concurrency limit or open reservations, because those store an entry for each request. A busy " +
+          "sliding window [takes more too](measurements/sliding-window.md#the-price).",
         name: "size",
         chart: {
           title: "Memory per key",

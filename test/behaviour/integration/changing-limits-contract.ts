@@ -161,6 +161,9 @@ function changingBucketsContract(numRuns: number, openStore: OpenStore): void {
 
   test("a flood that alternates between sizes of a bucket gets no more than the largest", async () => {
     const property = fc.property(anyBucket, anyBucket, anyFlood, async (first, second, flood) => {
+      // Of a bucket that holds more and one that refills faster, neither is the larger.
+      const [slow, fast] = first.refill === "1/3s" ? [first, second] : [second, first];
+      fc.pre(slow.refill !== "1/3s" || fast.refill === "1/3s" || slow.capacity <= fast.capacity);
       const { check } = await openKey(openStore);
       const versions = [large, policyOf(tokenBucket(first)), policyOf(tokenBucket(second))];
 

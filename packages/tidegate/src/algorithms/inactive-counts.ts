@@ -2,7 +2,7 @@
 // longer applies. The key keeps such counts in case their limits come back, but only a few of them. Further ones are
 // merged into one upper bound, so that the key can get too few units, but never too many. Lua twin: lua/counts.lua.
 
-import { findBucketVersion } from "./compare-limits.ts";
+import { findBucketVersion, hasSamePace } from "./compare-limits.ts";
 import { type CompiledLimit, isBucket, isPermits } from "./dispatch.ts";
 import {
   endOf,
@@ -56,9 +56,11 @@ export function chargeLargerBuckets(
   return withInactive(metadata, counts, now);
 }
 
+/** A bucket of equal size is larger if it refills faster. */
 function isLargerBucket(old: CompiledLimit, limits: readonly CompiledLimit[]): boolean {
   const present = limits[findBucketVersion(old, limits)];
-  return present !== undefined && old.limit > present.limit;
+  if (present === undefined) return false;
+  return old.limit > present.limit || (old.limit === present.limit && !hasSamePace(old, present));
 }
 
 /** Returns a copy of a bucket's count with more or fewer units. It takes no debt, since it has allowed none of them. */

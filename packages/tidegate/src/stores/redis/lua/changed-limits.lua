@@ -188,9 +188,13 @@ function ChangedLimits.carryOver(key, rulesAt)
   return states, ledgerAt
 end
 
+-- A bucket of equal size is larger if it refills faster.
 local function isLargerBucket(count, limits)
   local present = SameLimit.findBucketVersion(count, limits)
-  return present and count.limit.capacity > present.capacity
+  if not present or count.limit.capacity < present.capacity then
+    return false
+  end
+  return count.limit.capacity > present.capacity or not SameLimit.hasSamePace(count.limit, present)
 end
 
 -- The bucket takes no debt, since it has allowed none of the units. A leaky bucket takes nothing back.
