@@ -2,12 +2,14 @@
 // counters, and drops the spans when it writes a key. So a key without spans is converted from its counters, and both
 // versions can share it. Lua twin: stored-spans.lua.
 
+import type { State } from "../state/state.ts";
+import { countOf, startOfCount } from "../window-count.ts";
 import type { SlidingWindowLimit } from "./arithmetic.ts";
-import { startOfWindow } from "./counters.ts";
+import { previousCountOf, startOfWindow } from "./counters.ts";
 import { createSpan, unitsUpTo, type WindowSpan } from "./window-span.ts";
 
 /** The start of a clock-aligned window, its units, and those of the window before. */
-export type Counters = readonly [start: number, count: number, previous: number];
+type Counters = readonly [start: number, count: number, previous: number];
 
 /** Returns the counters whose estimate is the units in use at the key's last request. */
 export function toCounters(limit: SlidingWindowLimit, spans: readonly WindowSpan[]): Counters {
@@ -25,10 +27,12 @@ export function toCounters(limit: SlidingWindowLimit, spans: readonly WindowSpan
 }
 
 /** Returns one span for each counter, over its whole window. Units that are taken until its end join the second. */
-export function fromCounters(
-  { windowUs }: SlidingWindowLimit,
-  [start, count, previous]: Counters,
-): WindowSpan[] {
+export function fromCounters({ windowUs }: SlidingWindowLimit, counters: State): WindowSpan[] {
+  const [start, count, previous] = [
+    startOfCount(counters),
+    countOf(counters),
+    previousCountOf(counters),
+  ];
   // The estimate rounds up, so the first unit of the previous window leaves only after one step.
   const previousFirst = start - windowUs + Math.floor((windowUs - 1) / previous);
   const spans = [

@@ -1,5 +1,5 @@
-// Saves and restores a sliding window. Its saved numbers are two counters (stored-counters.ts), and its spans are a list
-// beside them: how far steps of the clock have moved them, and then the first time, last time, units and steps of each.
+// Saves and restores a sliding window. Its saved numbers are two counters (stored-counters.ts), and its spans are a
+// list beside them: how far steps of the clock have moved them, and then the first, last, units and steps of each.
 
 import { type SlidingWindowLimit, summarize } from "../../algorithms/sliding-window/arithmetic.ts";
 import {
@@ -36,10 +36,7 @@ export function restoreSpans(
   state: State,
   list: readonly number[] | undefined,
 ): void {
-  const { numbers, at } = state;
-  const spans = list
-    ? readSpans(list)
-    : fromCounters(limit, [numbers[at]!, numbers[at + 1]!, numbers[at + 2]!]);
+  const spans = list ? readSpans(list) : fromCounters(limit, state);
 
   setSummary(state, 0, 0, 0);
   for (const [index, span] of spans.entries()) insertSpan(state, index, span);

@@ -75,7 +75,7 @@ export const NO_MODEL_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
 
 /**
  * POSTs that cost money, but that no API above counts: images, audio, videos, batches, fine-tuning and assistants. The
- * common words need a prefix such as /v1, because a limited `fetch` may replace the global one, and call other services.
+ * common words need a prefix like /v1, as a limited `fetch` may replace the global one, and call other services.
  */
 export const PAID_PATHS: readonly RegExp[] = [
   /\/images\/(?:generations|edits|variations)$/,

@@ -3,8 +3,8 @@
 --   optional metadata | rules | "|" | the state of each limit, as doubles | optional ledger | optional trailer
 --
 -- The metadata has the key's block and plan (metadata.lua), the rules name its limits (rules.lua), and the ledger has
--- its open reservations (ledger.lua). The trailer has the spans of its sliding windows (stored-spans.lua). The header of
--- a policy is all before the states, for a key without a block.
+-- its open reservations (ledger.lua). The trailer has the spans of its sliding windows (stored-spans.lua). The header
+-- of a policy is all before the states, for a key without a block.
 
 local Algorithms = require('algorithms')
 local Call = require('call')

@@ -81,7 +81,7 @@ test("window counters: a span exceeds the limit only if the end of the earlier w
   assert.ok(unevenSpans > sized(300), `${unevenSpans} spans held more than was assumed`);
 });
 
-test("window counters: a span that starts with a burst gets the limit and the returned part of that burst", async () => {
+test("window counters: a span that starts with a burst gets the limit and the burst's returned part", async () => {
   let worstCases = 0;
   const thousandthsOfWindow = fc.integer({ min: 1, max: 999 });
   const tenthsOfLimit = fc.integer({ min: 1, max: 10 });
