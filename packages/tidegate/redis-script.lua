@@ -994,7 +994,7 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
     if n <= 91 then
       if n <= 53 then
@@ -1010,7 +1010,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[128](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[129](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1061,9 +1061,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[112](position, cost) -- checkOnce
+                              F[113](position, cost) -- checkOnce
                             end
-                          elseif costs then F[112](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[113](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1076,7 +1076,7 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[90] -- Settle.run
+                          run = F[91] -- Settle.run
                           break
                         elseif letter == 'c' then
                           run = F[166] -- TakeOrCharge.run
@@ -1085,19 +1085,19 @@ if nextKey or list and list[commandAt] then
                           run = F[66] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[124] -- Give.run
+                          run = F[125] -- Give.run
                           break
                         elseif letter == 'z' then
                           run = F[148] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[113] -- blockKey
+                          run = F[114] -- blockKey
                           break
                         elseif letter == 'u' then
                           run = F[168] -- Usage.run
                           break
                         end
-                        run = F[114] -- peekKeys
+                        run = F[115] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1114,9 +1114,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[126](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[127](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[127](levelsBefore, F[126](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[128](levelsBefore, F[127](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1126,7 +1126,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[132](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[133](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1240,14 +1240,14 @@ if nextKey or list and list[commandAt] then
                     key.states, key.metadata = { nil }, NONE
                     for index = 1, #key.limits do
                       local limit = key.limits[index]
-                      key.states[index] = F[75](limit.algorithm.width) -- Numbers.zeros
+                      key.states[index] = F[76](limit.algorithm.width) -- Numbers.zeros
                       if limit.entries and not isPeek then F[65](limit.entries) end -- Entries.delete
                     end
                     return key
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[74](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[75](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1377,24 +1377,24 @@ if nextKey or list and list[commandAt] then
                         options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[84](position, ttlUs, request, hash), isReservation, waiter and F[135](waiter), served, tombstoneAt and values[tombstoneAt] and F[92](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[85](position, ttlUs, request, hash), isReservation, waiter and F[135](waiter), served, tombstoneAt and values[tombstoneAt] and F[93](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
                     if options_tombstone == 'cancelled' then
-                      F[98](3, now + 1000) -- pushRetryStatus
-                      F[96](parts) -- Answers.pushPeeks
+                      F[99](3, now + 1000) -- pushRetryStatus
+                      F[97](parts) -- Answers.pushPeeks
                       return
                     elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[100](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[101](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[101](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[102](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[95](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[96](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
@@ -1424,6 +1424,7 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #parts do
                       local part, delay = parts[index], delays and delays[index]
                       local key, answerAt = F[2](part.position), length + 1 -- Keys.forChange
+                      F[73](key, part.cost, key.policy.hasPermits and options_permit) -- KeyState.recordChoice
                       if isAllowed and not (delay and delay.waitUs > 0) then
                         do
                           local cost = part.cost
@@ -1441,11 +1442,10 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[91](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[92](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
-                              if key.policy.hasCounts then F[134](key) end -- Metadata.storeChoice
                             end
                             F[72](key, cost) -- KeyState.chargeInactive
                           else
@@ -1501,7 +1501,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[84](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[85](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1517,8 +1517,6 @@ if nextKey or list and list[commandAt] then
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
                     F[72](key, cost) -- KeyState.chargeInactive
-                    local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[134](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1530,7 +1528,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[87](reference.position, head .. encodedParts, ttlUs) -- Records.store
+                  F[88](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -2291,7 +2289,7 @@ if nextKey or list and list[commandAt] then
             F[66] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[83](part.position, permitId) -- Permits.extend
+                holdsPermit[part] = F[84](part.position, permitId) -- Permits.extend
               end
               local outcome = 0
               for _2, part in ipairs(parts) do
@@ -2347,7 +2345,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[89](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[90](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -2441,7 +2439,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[88](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[89](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -2505,7 +2503,7 @@ if nextKey or list and list[commandAt] then
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[130](key) -- readBlockAndInactive
+                offset = F[131](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -2516,7 +2514,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[129](key).choice = choice -- unshare
+              F[130](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -2526,7 +2524,7 @@ if nextKey or list and list[commandAt] then
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
               states, ledgerAt = F[69](policy, value, statesAt) -- readStates
             else
-              states, ledgerAt = F[110](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[111](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
@@ -2546,21 +2544,21 @@ if nextKey or list and list[commandAt] then
                 local metadata = key.metadata
                 if units == 0 or not (metadata.inactive or find(metadata.inactiveText, '[tl]b,')) then break end
                 F[155](key.policy) -- Rules.nameLimits
-                local counts, isAnyCharged = F[131](key), false -- Metadata.loadInactive
+                local counts, isAnyCharged = F[132](key), false -- Metadata.loadInactive
                 for _2, count in ipairs(counts) do
-                  if F[111](count, key.limits) and F[102](count) then -- isLargerBucket, isInUse
+                  if F[112](count, key.limits) and F[103](count) then -- isLargerBucket, isInUse
                     do
                       local limit = count.limit
                       if units > 0 or limit.isTokenBucket then
                         local level = F[57](limit, count.state) + units -- TokenBucket.levelOf
-                        count.state = F[75](limit.algorithm.width) -- Numbers.zeros
+                        count.state = F[76](limit.algorithm.width) -- Numbers.zeros
                         F[59](limit, count.state, math.max(level, 0)) -- TokenBucket.setLevel
                       end
                     end
                     isAnyCharged = true
                   end
                 end
-                if isAnyCharged then F[122](metadata, F[109](counts, {})) end -- Counts.setInactive, findInactive
+                if isAnyCharged then F[123](metadata, F[110](counts, {})) end -- Counts.setInactive, findInactive
               until true
             end
           end
@@ -2569,7 +2567,18 @@ if nextKey or list and list[commandAt] then
         if n <= 76 then
           if n <= 74 then
             if n <= 73 then
-              F[73] = function(key, units) -- KeyState.charge
+              F[73] = function(key, cost, permit) -- KeyState.recordChoice
+                local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
+                if asksForUnits and key.metadata ~= key.policy.metadata then
+                  if key.metadata.isShared then
+                    key.metadata = key.policy.metadata
+                  else
+                    key.metadata.choice = key.policy.choice
+                  end
+                end
+              end
+            else
+              F[74] = function(key, units) -- KeyState.charge
                 for index, limit in ipairs(key.limits) do
                   local state = key.states[index]
                   limit.algorithm.advance(limit, state)
@@ -2577,21 +2586,23 @@ if nextKey or list and list[commandAt] then
                 end
                 F[72](key, units) -- KeyState.chargeInactive
               end
-            else
-              F[74] = function(count) -- Numbers.formatOf
-                return '<' .. string.rep('d', count)
-              end
             end
           elseif n <= 75 then
-            F[75] = function(count) -- Numbers.zeros
+            F[75] = function(count) -- Numbers.formatOf
+              return '<' .. string.rep('d', count)
+            end
+          else
+            F[76] = function(count) -- Numbers.zeros
               local numbers = { nil, nil, nil, nil }
               for index = 1, count do
                 numbers[index] = 0
               end
               return numbers
             end
-          else
-            F[76] = function(key, action, id) -- advanceAndRun
+          end
+        elseif n <= 78 then
+          if n <= 77 then
+            F[77] = function(key, action, id) -- advanceAndRun
               local firstUnits, firstEnd = nil, 2 ^ 1024
               for index = 1, #key.limits do
                 local limit, state = key.limits[index], key.states[index]
@@ -2603,12 +2614,10 @@ if nextKey or list and list[commandAt] then
               end
               return firstUnits, firstEnd
             end
-          end
-        elseif n <= 78 then
-          if n <= 77 then
-            F[77] = function(key, action, id) -- runOnInactive
+          else
+            F[78] = function(key, action, id) -- runOnInactive
               local isHeld = false
-              local inactive = F[131](key) -- Metadata.loadInactive
+              local inactive = F[132](key) -- Metadata.loadInactive
               for _2, count in ipairs(inactive) do
                 if count.limit.kind == 'concurrency' then
                   local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -2617,55 +2626,55 @@ if nextKey or list and list[commandAt] then
               end
               return isHeld
             end
-          else
-            F[78] = function(key, id) -- isHeldAnywhere
-              local isHeld = key.policy.hasPermits and F[76](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
-              if key.metadata.inactiveUntil > now and F[77](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
-              return isHeld
-            end
           end
         elseif n <= 79 then
-          F[79] = function(limit, state, id) -- releaseFromInactive
+          F[79] = function(key, id) -- isHeldAnywhere
+            local isHeld = key.policy.hasPermits and F[77](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+            if key.metadata.inactiveUntil > now and F[78](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+            return isHeld
+          end
+        elseif n <= 80 then
+          F[80] = function(limit, state, id) -- releaseFromInactive
             limit.algorithm.advance(limit, state)
             return F[35](limit, state, id) -- Concurrency.release
           end
-        elseif n <= 80 then
-          F[80] = function(key, id) -- releaseEverywhere
-            local wasHeld = key.policy.hasPermits and F[76](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
-            if key.metadata.inactiveUntil > now and F[77](key, F[79], id) then return true end -- runOnInactive, releaseFromInactive
-            return wasHeld
-          end
         else
-          F[81] = function(key) -- advancesWithoutWrites
-            if not (key.metadata == key.policy.metadata) then return false end
-            local limits = key.policy.limits
-            for index = 1, #limits do
-              local kind, state = limits[index].kind, key.states[index]
-              if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
-            end
-            return true
+          F[81] = function(key, id) -- releaseEverywhere
+            local wasHeld = key.policy.hasPermits and F[77](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+            if key.metadata.inactiveUntil > now and F[78](key, F[80], id) then return true end -- runOnInactive, releaseFromInactive
+            return wasHeld
           end
         end
       elseif n <= 86 then
         if n <= 83 then
           if n <= 82 then
-            F[82] = function(key, id) -- Permits.find
-              local units, ends = F[76](key, F[34], id) -- advanceAndRun, Concurrency.find
-              return units and { units = units, ends = ends }
+            F[82] = function(key) -- advancesWithoutWrites
+              if not (key.metadata == key.policy.metadata) then return false end
+              local limits = key.policy.limits
+              for index = 1, #limits do
+                local kind, state = limits[index].kind, key.states[index]
+                if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
+              end
+              return true
             end
           else
-            F[83] = function(position, id) -- Permits.extend
-              if not F[78](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-              return F[76](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+            F[83] = function(key, id) -- Permits.find
+              local units, ends = F[77](key, F[34], id) -- advanceAndRun, Concurrency.find
+              return units and { units = units, ends = ends }
             end
           end
         elseif n <= 84 then
-          F[84] = function(position, ttlUs, request, hash) -- Records.fromArguments
+          F[84] = function(position, id) -- Permits.extend
+            if not F[79](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+            return F[77](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+          end
+        elseif n <= 85 then
+          F[85] = function(position, ttlUs, request, hash) -- Records.fromArguments
             if not position then return nil end
             return { position = position, ttlUs = ttlUs, request = request, hash = hash }
           end
-        elseif n <= 85 then
-          F[85] = function(position) -- Records.read
+        else
+          F[86] = function(position) -- Records.read
             local value = values[position]
             if not value then return nil end
             local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
@@ -2676,33 +2685,33 @@ if nextKey or list and list[commandAt] then
             if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
             return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
           end
-        else
-          F[86] = function(record) -- Records.isRefund
-            return string.sub(record.request, 1, 1) == '-'
-          end
         end
       elseif n <= 88 then
         if n <= 87 then
-          F[87] = function(position, value, ttlUs) -- Records.store
+          F[87] = function(record) -- Records.isRefund
+            return string.sub(record.request, 1, 1) == '-'
+          end
+        else
+          F[88] = function(position, value, ttlUs) -- Records.store
             values[position] = value
             call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
           end
-        else
-          F[88] = function(position, status, ends) -- Records.setStatusAndEnd
-            local rest = string.sub(values[position], 10)
-            F[87](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
-          end
         end
       elseif n <= 89 then
-        F[89] = function(parts) -- indexByKeyName
+        F[89] = function(position, status, ends) -- Records.setStatusAndEnd
+          local rest = string.sub(values[position], 10)
+          F[88](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+        end
+      elseif n <= 90 then
+        F[90] = function(parts) -- indexByKeyName
           local byName = {}
           for _2, part in ipairs(parts) do
             byName[KEYS[part.position]] = part
           end
           return byName
         end
-      elseif n <= 90 then
-        F[90] = function(parts, permitId, tombstone) -- Settle.run
+      else
+        F[91] = function(parts, permitId, tombstone) -- Settle.run
           local isDone = false
           for index = 1, #parts do
             local position = parts[index].recordPosition
@@ -2752,7 +2761,7 @@ if nextKey or list and list[commandAt] then
                         part = likely
                         break
                       end
-                      parts.byKeyName = parts.byKeyName or F[89](parts) -- indexByKeyName
+                      parts.byKeyName = parts.byKeyName or F[90](parts) -- indexByKeyName
                       part = parts.byKeyName[keyName]
                     until true
                     if part and isOpen then
@@ -2798,7 +2807,7 @@ if nextKey or list and list[commandAt] then
                         local key = changed[position2] or F[3](position2, false) -- KeyReader.read
                         changed[position2] = key
                         if trueCost > cost then
-                          F[73](key, trueCost - cost) -- KeyState.charge
+                          F[74](key, trueCost - cost) -- KeyState.charge
                           break
                         end
                         local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -2810,7 +2819,7 @@ if nextKey or list and list[commandAt] then
                               local marks2, lacking2
                               repeat
                                 local zeros = string.rep('\000', 512)
-                                local oldCounts = F[115](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                local oldCounts = F[116](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                 if not oldCounts then
                                   marks2, lacking2 = nil
                                   break
@@ -2977,8 +2986,8 @@ if nextKey or list and list[commandAt] then
                 isReleased = false
                 break
               end
-              if key.policy.hasPermits and F[81](key) then -- advancesWithoutWrites
-                local isReleased2 = F[76](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+              if key.policy.hasPermits and F[82](key) then -- advancesWithoutWrites
+                local isReleased2 = F[77](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
                 if isReleased2 then
                   do
                     local limits = key.limits
@@ -2991,18 +3000,18 @@ if nextKey or list and list[commandAt] then
                 isReleased = isReleased2
                 break
               end
-              if not F[78](key, permitId) then -- isHeldAnywhere
+              if not F[79](key, permitId) then -- isHeldAnywhere
                 isReleased = false
                 break
               end
-              isReleased = F[80](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+              isReleased = F[81](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
             until true
             isDone = isDone or isReleased
           end
           if tombstone and not isDone then
             for _2, part in ipairs(parts) do
               local position = part.recordPosition
-              if position and not F[85](position) and not F[92](position) then F[87](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+              if position and not F[86](position) and not F[93](position) then F[88](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
             end
           end
           do
@@ -3012,19 +3021,6 @@ if nextKey or list and list[commandAt] then
           end
           F[20](parts) -- Answers.pushStates
         end
-      else
-        F[91] = function(limit, state, span, takesDebt) -- chargeSpan
-          if limit.kind == 'bucket' then
-            return F[56](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
-          elseif limit.kind == 'fixed-window' then
-            return F[38](limit, state, span) -- FixedWindow.chargeSpan
-          elseif limit.kind == 'sliding-window' then
-            return F[50](limit, state, span, takesDebt or limit.isSoft) -- SlidingWindow.chargeSpan
-          elseif limit.kind == 'calendar-window' then
-            return F[24](limit, state, span) -- CalendarWindow.chargeSpan
-          elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
-          return 0
-        end
       end
     elseif n <= 129 then
       if n <= 110 then
@@ -3032,39 +3028,54 @@ if nextKey or list and list[commandAt] then
           if n <= 95 then
             if n <= 93 then
               if n <= 92 then
-                F[92] = function(position) -- Tombstones.read
+                F[92] = function(limit, state, span, takesDebt) -- chargeSpan
+                  if limit.kind == 'bucket' then
+                    return F[56](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
+                  elseif limit.kind == 'fixed-window' then
+                    return F[38](limit, state, span) -- FixedWindow.chargeSpan
+                  elseif limit.kind == 'sliding-window' then
+                    return F[50](limit, state, span, takesDebt or limit.isSoft) -- SlidingWindow.chargeSpan
+                  elseif limit.kind == 'calendar-window' then
+                    return F[24](limit, state, span) -- CalendarWindow.chargeSpan
+                  elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
+                  return 0
+                end
+              else
+                F[93] = function(position) -- Tombstones.read
                   local value = values[position]
                   local tombstone = value and string.sub(value, 9)
                   if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
                   local ends = unpackNumbers('<d', value)
                   return ends > now and tombstone or nil
                 end
-              else
-                F[93] = function(waiter, index, delay) -- yieldToOlder
-                  local yieldUs
-                  repeat
-                    local oldest = F[136](waiter.queues[index]) -- readOldest
-                    if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
-                      yieldUs = 0
-                      break
-                    end
-                    local untilNextTryUs = oldest.ends - 250000 - now
-                    yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
-                  until true
-                  if yieldUs == 0 then return delay end
-                  return { waitUs = yieldUs, waits = delay and delay.waits }
-                end
               end
             elseif n <= 94 then
-              F[94] = function(parts, delays) -- longestWait
+              F[94] = function(waiter, index, delay) -- yieldToOlder
+                local yieldUs
+                repeat
+                  local oldest = F[136](waiter.queues[index]) -- readOldest
+                  if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
+                    yieldUs = 0
+                    break
+                  end
+                  local untilNextTryUs = oldest.ends - 250000 - now
+                  yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
+                until true
+                if yieldUs == 0 then return delay end
+                return { waitUs = yieldUs, waits = delay and delay.waits }
+              end
+            else
+              F[95] = function(parts, delays) -- longestWait
                 local longestUs = 0
                 for index, part in ipairs(parts) do
                   if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
                 end
                 return longestUs
               end
-            else
-              F[95] = function(parts, waiter) -- Waits.decide
+            end
+          elseif n <= 97 then
+            if n <= 96 then
+              F[96] = function(parts, waiter) -- Waits.decide
                 local delays, hasSharedDenial = nil, false
                 for index = 1, #parts do
                   local part = parts[index]
@@ -3072,7 +3083,7 @@ if nextKey or list and list[commandAt] then
                   local key = changed[position] or F[3](position, false) -- KeyReader.read
                   changed[position] = key
                   local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-                  if waiter and not (delay and delay.waitUs > 0) then delay = F[93](waiter, index, delay) end -- yieldToOlder
+                  if waiter and not (delay and delay.waitUs > 0) then delay = F[94](waiter, index, delay) end -- yieldToOlder
                   if delay then
                     delays = delays or {}
                     delays[index] = delay
@@ -3137,7 +3148,7 @@ if nextKey or list and list[commandAt] then
                       local delay = delays[index] or { waitUs = 0 }
                       delay.blockedUs = caller.blockedUs
                       if blockUs > 0 and caller.hasCertainExcess then
-                        F[133](key, blockUs) -- Metadata.block
+                        F[134](key, blockUs) -- Metadata.block
                         delay.blockedUs = blockUs
                       end
                       delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -3145,31 +3156,29 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                return F[94](parts, delays), delays -- longestWait
+                return F[95](parts, delays), delays -- longestWait
               end
-            end
-          elseif n <= 97 then
-            if n <= 96 then
-              F[96] = function(parts) -- Answers.pushPeeks
+            else
+              F[97] = function(parts) -- Answers.pushPeeks
                 for index = 1, #parts do
                   local key = F[21](parts[index].position) -- Keys.forPeek
                   F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
                 end
               end
-            else
-              F[97] = function(key, heldUnits, choice) -- Answers.pushPrefix
-                local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
-                if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
-                  do
-                    local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
-                    length = length + 1
-                    items[length] = item
-                  end
+            end
+          elseif n <= 98 then
+            F[98] = function(key, heldUnits, choice) -- Answers.pushPrefix
+              local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+              if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+                do
+                  local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
+                  length = length + 1
+                  items[length] = item
                 end
               end
             end
-          elseif n <= 98 then
-            F[98] = function(status, instant, permit) -- pushRetryStatus
+          elseif n <= 99 then
+            F[99] = function(status, instant, permit) -- pushRetryStatus
               length = length + 1
               items[length] = status
               length = length + 1
@@ -3185,321 +3194,322 @@ if nextKey or list and list[commandAt] then
                 items[length] = item
               end
             end
-          elseif n <= 99 then
-            F[99] = function(parts, recordedParts, permitId) -- findRecordedPermit
+          else
+            F[100] = function(parts, recordedParts, permitId) -- findRecordedPermit
               local first, isLost = nil, false
               for index = 1, math.min(#parts, #recordedParts) do
                 local position = parts[index].position
                 local hadPermit = recordedParts[index].flags % 8 >= 4
                 if hadPermit and byKey[position].hasPermits then
-                  local permit = F[82](F[2](position), permitId) -- Permits.find, Keys.forChange
+                  local permit = F[83](F[2](position), permitId) -- Permits.find, Keys.forChange
                   first = permit and (not first or permit.ends < first.ends) and permit or first
                   isLost = isLost or not permit
                 end
               end
               return first, isLost
             end
-          else
-            F[100] = function(parts, reference, permitId) -- Answers.repeatRecorded
-              local record
-              repeat
-                local position = reference.position
-                local value = values[position]
-                if not value then
-                  record = nil
-                  break
-                end
-                local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                  record = nil
-                  break
-                end
-                if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                  record = nil
-                  break
-                end
-                local missingBytes = partsAt + partsBytes - (#value + 1)
-                if missingBytes % 8 ~= 0 then
-                  record = nil
-                  break
-                end
-                if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-                record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
-              until true
-              if not record then return false end
-              if record.request ~= reference.request then
-                length = length + 1
-                items[length] = 2
-                return true
-              end
-              local parts2 = { nil }
-              local offset = record.partsAt
-              while offset <= #record.value do
-                local value = record.value
-                local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
-                local answerAt = afterFlags - 8
-                local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                parts2[#parts2 + 1], offset = part, part.nextAt
-              end
-              local permit, isPermitLost = nil, false
-              if permitId then permit, isPermitLost = F[99](parts, parts2, permitId) end -- findRecordedPermit
-              local isRevoked = record.status == 'U' or isPermitLost
-              local isAllowed = not isRevoked and record.status ~= 'D'
-              local hasSameLimits = record.hash == reference.hash
-              if hasSameLimits and not isRevoked then
-                F[98](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
-                for _2, part in ipairs(parts2) do
-                  for offset2 = part.answerAt, part.nextAt - 1, 8 do
-                    local number = unpackNumbers('<d', part.value, offset2)
-                    length = length + 1
-                    items[length] = number
-                  end
-                end
-              else
-                if isAllowed then
-                  F[98](4, record.answeredAt, permit) -- pushRetryStatus
-                else
-                  F[98](3, record.ends) -- pushRetryStatus
-                end
-                if F[86](record) then -- Records.isRefund
-                  F[20](parts) -- Answers.pushStates
-                else
-                  F[96](parts) -- Answers.pushPeeks
-                end
-              end
-              return true
-            end
           end
         elseif n <= 105 then
           if n <= 102 then
             if n <= 101 then
-              F[101] = function(parts, permitId) -- Answers.repeatHeld
+              F[101] = function(parts, reference, permitId) -- Answers.repeatRecorded
+                local record
+                repeat
+                  local position = reference.position
+                  local value = values[position]
+                  if not value then
+                    record = nil
+                    break
+                  end
+                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                    record = nil
+                    break
+                  end
+                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                    record = nil
+                    break
+                  end
+                  local missingBytes = partsAt + partsBytes - (#value + 1)
+                  if missingBytes % 8 ~= 0 then
+                    record = nil
+                    break
+                  end
+                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+                until true
+                if not record then return false end
+                if record.request ~= reference.request then
+                  length = length + 1
+                  items[length] = 2
+                  return true
+                end
+                local parts2 = { nil }
+                local offset = record.partsAt
+                while offset <= #record.value do
+                  local value = record.value
+                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                  local answerAt = afterFlags - 8
+                  local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                  parts2[#parts2 + 1], offset = part, part.nextAt
+                end
+                local permit, isPermitLost = nil, false
+                if permitId then permit, isPermitLost = F[100](parts, parts2, permitId) end -- findRecordedPermit
+                local isRevoked = record.status == 'U' or isPermitLost
+                local isAllowed = not isRevoked and record.status ~= 'D'
+                local hasSameLimits = record.hash == reference.hash
+                if hasSameLimits and not isRevoked then
+                  F[99](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  for _2, part in ipairs(parts2) do
+                    for offset2 = part.answerAt, part.nextAt - 1, 8 do
+                      local number = unpackNumbers('<d', part.value, offset2)
+                      length = length + 1
+                      items[length] = number
+                    end
+                  end
+                else
+                  if isAllowed then
+                    F[99](4, record.answeredAt, permit) -- pushRetryStatus
+                  else
+                    F[99](3, record.ends) -- pushRetryStatus
+                  end
+                  if F[87](record) then -- Records.isRefund
+                    F[20](parts) -- Answers.pushStates
+                  else
+                    F[97](parts) -- Answers.pushPeeks
+                  end
+                end
+                return true
+              end
+            else
+              F[102] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[82](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[83](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[98](5, now, first) -- pushRetryStatus
+                F[99](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
-            else
-              F[102] = function(count) -- isInUse
-                return F[117](count) > now -- Counts.endOf
-              end
             end
           elseif n <= 103 then
-            F[103] = function(count, limit) -- overflows
-              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[58](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
+            F[103] = function(count) -- isInUse
+              return F[118](count) > now -- Counts.endOf
             end
           elseif n <= 104 then
-            F[104] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[157](count.limit, limit) -- SameLimit.hasSameFamily
+            F[104] = function(count, limit) -- overflows
+              return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[58](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
             end
           else
-            F[105] = function(count) -- fullnessOf
-              return count.limit.kind == 'bucket' and F[57](count.limit, count.state) or F[118](count) -- TokenBucket.levelOf, Counts.usedOf
+            F[105] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[157](count.limit, limit) -- SameLimit.hasSameFamily
             end
           end
         elseif n <= 107 then
           if n <= 106 then
-            F[106] = function(counts) -- fullestOf
+            F[106] = function(count) -- fullnessOf
+              return count.limit.kind == 'bucket' and F[57](count.limit, count.state) or F[119](count) -- TokenBucket.levelOf, Counts.usedOf
+            end
+          else
+            F[107] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[105](counts[index]) > F[105](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
+                if F[106](counts[index]) > F[106](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
               end
               return fullest
             end
-          else
-            F[107] = function(count, limit) -- continueCount
-              local oldLimit, oldState = count.limit, count.state
-              if oldLimit.rule == limit.rule then
-                return { unpack(oldState) }
-              elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
-              local state = F[75](limit.algorithm.width) -- Numbers.zeros
-              if limit.kind == 'bucket' then
-                local level = F[57](oldLimit, oldState) - F[58](oldLimit, oldState, limit.capacity) -- TokenBucket.levelOf, TokenBucket.excessOver
-                F[59](limit, state, math.max(level, 0)) -- TokenBucket.setLevel
-              elseif limit.kind == 'sliding-window' then
-                do
-                  local entries
-                  repeat
-                    local entries2 = {}
-                    for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
-                      local instant, units = unpackNumbers('<dd', entry)
-                      entries2[index] = { instant = instant, units = units }
-                    end
-                    if #entries2 == 0 then
-                      entries = { { instant = oldState[2], units = oldState[1] } }
-                      break
-                    end
-                    entries = entries2
-                  until true
-                  state[1] = now - now % limit.windowUs
-                  for _2, entry in ipairs(entries) do
-                    if entry.instant >= state[1] then
-                      state[2] = state[2] + entry.units
-                    elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
-                  end
-                end
-              elseif limit.kind == 'sliding-log' then
-                do
-                  local instant, units = oldState[1], oldState[2]
-                  if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
-                end
-              end
-              return state
-            end
           end
         elseif n <= 108 then
-          F[108] = function(limit, merged) -- startCount
-            local state, units = F[75](limit.algorithm.width), F[119](merged) -- Numbers.zeros, Counts.mergedUnits
+          F[108] = function(count, limit) -- continueCount
+            local oldLimit, oldState = count.limit, count.state
+            if oldLimit.rule == limit.rule then
+              return { unpack(oldState) }
+            elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
+            local state = F[76](limit.algorithm.width) -- Numbers.zeros
+            if limit.kind == 'bucket' then
+              local level = F[57](oldLimit, oldState) - F[58](oldLimit, oldState, limit.capacity) -- TokenBucket.levelOf, TokenBucket.excessOver
+              F[59](limit, state, math.max(level, 0)) -- TokenBucket.setLevel
+            elseif limit.kind == 'sliding-window' then
+              do
+                local entries
+                repeat
+                  local entries2 = {}
+                  for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
+                    local instant, units = unpackNumbers('<dd', entry)
+                    entries2[index] = { instant = instant, units = units }
+                  end
+                  if #entries2 == 0 then
+                    entries = { { instant = oldState[2], units = oldState[1] } }
+                    break
+                  end
+                  entries = entries2
+                until true
+                state[1] = now - now % limit.windowUs
+                for _2, entry in ipairs(entries) do
+                  if entry.instant >= state[1] then
+                    state[2] = state[2] + entry.units
+                  elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
+                end
+              end
+            elseif limit.kind == 'sliding-log' then
+              do
+                local instant, units = oldState[1], oldState[2]
+                if units > 0 and not (now - instant >= limit.windowUs) then F[43](limit, state, units, instant) end -- addEntry
+              end
+            end
+            return state
+          end
+        elseif n <= 109 then
+          F[109] = function(limit, merged) -- startCount
+            local state, units = F[76](limit.algorithm.width), F[120](merged) -- Numbers.zeros, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
             end
             return state
           end
-        elseif n <= 109 then
-          F[109] = function(counts, isObsolete) -- findInactive
+        else
+          F[110] = function(counts, isObsolete) -- findInactive
             local inactive = {}
             for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[102](count) then inactive[#inactive + 1] = count end -- isInUse
+              if not isObsolete[count] and F[103](count) then inactive[#inactive + 1] = count end -- isInUse
             end
             return inactive
-          end
-        else
-          F[110] = function(key, rulesAt) -- ChangedLimits.carryOver
-            local counts, ledgerAt = F[115](key.value, rulesAt, key.name) -- Counts.decode
-            if not counts or #counts == 0 then return nil end
-            F[155](key.policy) -- Rules.nameLimits
-            local predecessors = F[164](counts, key.limits) -- SameLimit.keptCounts
-            local oldInactive, merged = F[131](key) -- Metadata.loadInactive
-            for _2, count in ipairs(oldInactive) do
-              count.presentBucket = F[165](count, key.limits) -- SameLimit.findBucketVersion
-              counts[#counts + 1] = count
-            end
-            local states, isObsolete = {}, {}
-            for index, limit in ipairs(key.limits) do
-              local count, obsoleteByCandidate
-              repeat
-                local predecessor = predecessors[index]
-                local isUnchanged = predecessor and predecessor.limit.countId == limit.countId
-                if isUnchanged then
-                  count, obsoleteByCandidate = predecessor, { [predecessor] = true }
-                  break
-                end
-                local candidates = {}
-                for _2, count2 in ipairs(counts) do
-                  local belongsToLimit = count2 == predecessor or F[104](count2, limit) or count2.presentBucket == limit -- wasLeftBy
-                  if belongsToLimit and F[102](count2) then candidates[#candidates + 1] = count2 end -- isInUse
-                end
-                local ownCounts, obsoleteByCandidate2 = {}, {}
-                for _2, count2 in ipairs(candidates) do
-                  local hasSameId = count2.limit.id == limit.id
-                  obsoleteByCandidate2[count2] = hasSameId
-                  if hasSameId then ownCounts[#ownCounts + 1] = count2 end
-                end
-                local fullestOwn = F[106](ownCounts) -- fullestOf
-                if fullestOwn and F[103](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                count, obsoleteByCandidate = F[106](candidates), obsoleteByCandidate2 -- fullestOf
-              until true
-              for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
-                isObsolete[candidate] = isCandidateObsolete
-              end
-              if limit.entries then
-                repeat
-                  local source = count and count.limit.entries
-                  if source == limit.entries then break end
-                  if limit.isReadOnly then
-                    limit.entries = source or limit.entries
-                    limit.skip = source and 0 or 2 ^ 31
-                    break
-                  end
-                  if not source then
-                    F[65](limit.entries) -- Entries.delete
-                  elseif limit.kind == 'sliding-log' then
-                    do
-                      local name = limit.entries
-                      local log = call('LRANGE', source, 0, -1)
-                      F[65](name) -- Entries.delete
-                      for first = 1, #log, 1000 do
-                        call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
-                      end
-                    end
-                  else
-                    do
-                      local name = limit.entries
-                      local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                      F[65](name) -- Entries.delete
-                      for index2 = 1, #membersAndScores, 2 do
-                        local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
-                        call('ZADD', name, score, member)
-                      end
-                    end
-                  end
-                  limit.mayLackExpiry = true
-                until true
-              end
-              states[index] = count and F[107](count, limit) or F[108](limit, merged) -- continueCount, startCount
-            end
-            local inactive = F[109](counts, isObsolete) -- findInactive
-            F[122](key.metadata, inactive) -- Counts.setInactive
-            return states, ledgerAt
           end
         end
       elseif n <= 119 then
         if n <= 114 then
           if n <= 112 then
             if n <= 111 then
-              F[111] = function(count, limits) -- isLargerBucket
+              F[111] = function(key, rulesAt) -- ChangedLimits.carryOver
+                local counts, ledgerAt = F[116](key.value, rulesAt, key.name) -- Counts.decode
+                if not counts or #counts == 0 then return nil end
+                F[155](key.policy) -- Rules.nameLimits
+                local predecessors = F[164](counts, key.limits) -- SameLimit.keptCounts
+                local oldInactive, merged = F[132](key) -- Metadata.loadInactive
+                for _2, count in ipairs(oldInactive) do
+                  count.presentBucket = F[165](count, key.limits) -- SameLimit.findBucketVersion
+                  counts[#counts + 1] = count
+                end
+                local states, isObsolete = {}, {}
+                for index, limit in ipairs(key.limits) do
+                  local count, obsoleteByCandidate
+                  repeat
+                    local predecessor = predecessors[index]
+                    local isUnchanged = predecessor and predecessor.limit.countId == limit.countId
+                    if isUnchanged then
+                      count, obsoleteByCandidate = predecessor, { [predecessor] = true }
+                      break
+                    end
+                    local candidates = {}
+                    for _2, count2 in ipairs(counts) do
+                      local belongsToLimit = count2 == predecessor or F[105](count2, limit) or count2.presentBucket == limit -- wasLeftBy
+                      if belongsToLimit and F[103](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                    end
+                    local ownCounts, obsoleteByCandidate2 = {}, {}
+                    for _2, count2 in ipairs(candidates) do
+                      local hasSameId = count2.limit.id == limit.id
+                      obsoleteByCandidate2[count2] = hasSameId
+                      if hasSameId then ownCounts[#ownCounts + 1] = count2 end
+                    end
+                    local fullestOwn = F[107](ownCounts) -- fullestOf
+                    if fullestOwn and F[104](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                    count, obsoleteByCandidate = F[107](candidates), obsoleteByCandidate2 -- fullestOf
+                  until true
+                  for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
+                    isObsolete[candidate] = isCandidateObsolete
+                  end
+                  if limit.entries then
+                    repeat
+                      local source = count and count.limit.entries
+                      if source == limit.entries then break end
+                      if limit.isReadOnly then
+                        limit.entries = source or limit.entries
+                        limit.skip = source and 0 or 2 ^ 31
+                        break
+                      end
+                      if not source then
+                        F[65](limit.entries) -- Entries.delete
+                      elseif limit.kind == 'sliding-log' then
+                        do
+                          local name = limit.entries
+                          local log = call('LRANGE', source, 0, -1)
+                          F[65](name) -- Entries.delete
+                          for first = 1, #log, 1000 do
+                            call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
+                          end
+                        end
+                      else
+                        do
+                          local name = limit.entries
+                          local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
+                          F[65](name) -- Entries.delete
+                          for index2 = 1, #membersAndScores, 2 do
+                            local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
+                            call('ZADD', name, score, member)
+                          end
+                        end
+                      end
+                      limit.mayLackExpiry = true
+                    until true
+                  end
+                  states[index] = count and F[108](count, limit) or F[109](limit, merged) -- continueCount, startCount
+                end
+                local inactive = F[110](counts, isObsolete) -- findInactive
+                F[123](key.metadata, inactive) -- Counts.setInactive
+                return states, ledgerAt
+              end
+            else
+              F[112] = function(count, limits) -- isLargerBucket
                 local present = F[165](count, limits) -- SameLimit.findBucketVersion
                 return present and count.limit.capacity > present.capacity
               end
-            else
-              F[112] = function(position, cost) -- checkOnce
-                local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
-                local watchedParts = key.policy.hasThresholds and { { position = position } }
-                local levelsBefore = watchedParts and F[126](watchedParts) -- Levels.ofParts
-                local delay = F[5](key, cost) -- KeyState.peek
-                local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-                local heldUnits = not isTaken and key.ledger and F[68](key) or 0 -- Holds.heldUnits
-                F[97](key, heldUnits, '') -- Answers.pushPrefix
-                if isTaken then F[10](key, cost) end -- KeyState.take
-                for index, limit in ipairs(key.limits) do
-                  local state = key.states[index]
-                  local takenBit = isTaken and index == 1 and 1 or 0
-                  do
-                    local item = 2 * (state[1] - now) + takenBit
-                    length = length + 1
-                    items[length] = item
-                  end
-                  if not (limit.unitTicks == 0) then
-                    for number = 2, #state do
-                      do
-                        local item = state[number]
-                        length = length + 1
-                        items[length] = item
-                      end
+            end
+          elseif n <= 113 then
+            F[113] = function(position, cost) -- checkOnce
+              local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
+              local watchedParts = key.policy.hasThresholds and { { position = position } }
+              local levelsBefore = watchedParts and F[127](watchedParts) -- Levels.ofParts
+              local delay = F[5](key, cost) -- KeyState.peek
+              local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
+              local heldUnits = not isTaken and key.ledger and F[68](key) or 0 -- Holds.heldUnits
+              F[98](key, heldUnits, '') -- Answers.pushPrefix
+              if isTaken then F[10](key, cost) end -- KeyState.take
+              F[73](key, cost) -- KeyState.recordChoice
+              for index, limit in ipairs(key.limits) do
+                local state = key.states[index]
+                local takenBit = isTaken and index == 1 and 1 or 0
+                do
+                  local item = 2 * (state[1] - now) + takenBit
+                  length = length + 1
+                  items[length] = item
+                end
+                if not (limit.unitTicks == 0) then
+                  for number = 2, #state do
+                    do
+                      local item = state[number]
+                      length = length + 1
+                      items[length] = item
                     end
                   end
                 end
-                if levelsBefore then F[127](levelsBefore, F[126](watchedParts)) end -- Levels.push, Levels.ofParts
               end
+              if levelsBefore then F[128](levelsBefore, F[127](watchedParts)) end -- Levels.push, Levels.ofParts
             end
-          elseif n <= 113 then
-            F[113] = function(parts, blockUs) -- blockKey
+          else
+            F[114] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
-                F[133](key, blockUs) -- Metadata.block
+                F[134](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[129](key) -- unshare
+                  local metadata = F[130](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -3507,16 +3517,16 @@ if nextKey or list and list[commandAt] then
               items[length] = 1
               F[20](parts) -- Answers.pushStates
             end
-          else
-            F[114] = function(parts) -- peekKeys
-              length = length + 1
-              items[length] = 0
-              F[96](parts) -- Answers.pushPeeks
-            end
           end
         elseif n <= 116 then
           if n <= 115 then
-            F[115] = function(text, offset, keyName) -- Counts.decode
+            F[115] = function(parts) -- peekKeys
+              length = length + 1
+              items[length] = 0
+              F[97](parts) -- Answers.pushPeeks
+            end
+          else
+            F[116] = function(text, offset, keyName) -- Counts.decode
               local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
               if not rules then return nil end
               local counts = {}
@@ -3534,24 +3544,24 @@ if nextKey or list and list[commandAt] then
               end
               return counts, stateAt
             end
-          else
-            F[116] = function(counts) -- Counts.encode
-              local texts, states = {}, ''
-              for index, count in ipairs(counts) do
-                texts[index] = count.limit.text
-                states = states .. pack(F[74](#count.state), unpack(count.state)) -- Numbers.formatOf
-              end
-              return table.concat(texts, ';') .. '|' .. states
-            end
           end
         elseif n <= 117 then
-          F[117] = function(count) -- Counts.endOf
+          F[117] = function(counts) -- Counts.encode
+            local texts, states = {}, ''
+            for index, count in ipairs(counts) do
+              texts[index] = count.limit.text
+              states = states .. pack(F[75](#count.state), unpack(count.state)) -- Numbers.formatOf
+            end
+            return table.concat(texts, ';') .. '|' .. states
+          end
+        elseif n <= 118 then
+          F[118] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
           end
-        elseif n <= 118 then
-          F[118] = function(count) -- Counts.usedOf
+        else
+          F[119] = function(count) -- Counts.usedOf
             local limit = count.limit
             if not limit.kind or limit.kind == 'concurrency' then
               return 0
@@ -3562,55 +3572,57 @@ if nextKey or list and list[commandAt] then
             limit.algorithm.advance(limit, copy)
             return limit.algorithm.consumed(limit, copy)
           end
-        else
-          F[119] = function(merged) -- Counts.mergedUnits
-            if now >= merged.ends then
-              return 0
-            elseif now <= merged.from then return merged.units end
-            return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
-          end
         end
       elseif n <= 124 then
         if n <= 121 then
           if n <= 120 then
-            F[120] = function(merged, count) -- mergeCount
-              local ends = F[117](count) -- Counts.endOf
-              local from = count.limit.kind == 'bucket' and now or ends
-              return { units = math.max(F[119](merged), F[118](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+            F[120] = function(merged) -- Counts.mergedUnits
+              if now >= merged.ends then
+                return 0
+              elseif now <= merged.from then return merged.units end
+              return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
             end
           else
-            F[121] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[117](count) -- Counts.endOf
+            F[121] = function(merged, count) -- mergeCount
+              local ends = F[118](count) -- Counts.endOf
+              local from = count.limit.kind == 'bucket' and now or ends
+              return { units = math.max(F[120](merged), F[119](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
             end
           end
         elseif n <= 122 then
-          F[122] = function(metadata, inactive) -- Counts.setInactive
+          F[122] = function(count) -- mergeRankOf
+            return count.limit.kind == 'concurrency' and 2 ^ 53 or F[118](count) -- Counts.endOf
+          end
+        elseif n <= 123 then
+          F[123] = function(metadata, inactive) -- Counts.setInactive
             while #inactive > 16 do
               local nextToMerge = 1
               for index = 2, #inactive do
-                if F[121](inactive[index]) < F[121](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                if F[122](inactive[index]) < F[122](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
               end
               local count = table.remove(inactive, nextToMerge)
-              metadata.merged = F[120](metadata.merged, count) -- mergeCount
+              metadata.merged = F[121](metadata.merged, count) -- mergeCount
             end
             metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
             for _2, count in ipairs(inactive) do
-              metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[117](count)) -- Counts.endOf
+              metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[118](count)) -- Counts.endOf
             end
           end
-        elseif n <= 123 then
-          F[123] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+        else
+          F[124] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
             local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-            local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[84](...) } -- Records.fromArguments
+            local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[85](...) } -- Records.fromArguments
             if hold then
               local periodStart, ttlUs = unpack(hold)
               options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
             end
             return options
           end
-        else
-          F[124] = function(parts, ...) -- Give.run
-            local options = F[123](...) -- readOptions
+        end
+      elseif n <= 126 then
+        if n <= 125 then
+          F[125] = function(parts, ...) -- Give.run
+            local options = F[124](...) -- readOptions
             local record, units = options.record, parts[1].cost
             local isRollback = options.takeRecordPosition ~= false
             if isRollback then
@@ -3641,10 +3653,10 @@ if nextKey or list and list[commandAt] then
                   if missingBytes ~= 0 then partsAt = #value + 1 end
                   record2, record_ends = true, ends
                 until true
-                if record2 then F[88](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                if record2 then F[89](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
               end
             end
-            if record and F[100](parts, record) then return end -- Answers.repeatRecorded
+            if record and F[101](parts, record) then return end -- Answers.repeatRecorded
             local position = parts[1].position
             local key = changed[position] or F[3](position, false) -- KeyReader.read
             changed[position] = key
@@ -3761,31 +3773,29 @@ if nextKey or list and list[commandAt] then
               F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
             end
           end
-        end
-      elseif n <= 126 then
-        if n <= 125 then
-          F[125] = function(key, limit, state) -- levelOf
+        else
+          F[126] = function(key, limit, state) -- levelOf
             local since = limit.algorithm.hasPeriods and state[1] or 0
             return math.max(limit.algorithm.consumed(limit, state) - F[68](key, since), 0) -- Holds.heldUnits
           end
-        else
-          F[126] = function(parts) -- Levels.ofParts
-            local levels = nil
-            for _2, part in ipairs(parts) do
-              if byKey[part.position].hasThresholds then
-                local key = F[21](part.position) -- Keys.forPeek
-                F[5](key, 0) -- KeyState.peek
-                levels = levels or {}
-                for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[125](key, limit, key.states[index]) -- levelOf
-                end
-              end
-            end
-            return levels
-          end
         end
       elseif n <= 127 then
-        F[127] = function(before, after) -- Levels.push
+        F[127] = function(parts) -- Levels.ofParts
+          local levels = nil
+          for _2, part in ipairs(parts) do
+            if byKey[part.position].hasThresholds then
+              local key = F[21](part.position) -- Keys.forPeek
+              F[5](key, 0) -- KeyState.peek
+              levels = levels or {}
+              for index, limit in ipairs(key.limits) do
+                levels[#levels + 1] = F[126](key, limit, key.states[index]) -- levelOf
+              end
+            end
+          end
+          return levels
+        end
+      elseif n <= 128 then
+        F[128] = function(before, after) -- Levels.push
           length = length + 1
           items[length] = '!'
           for _2, level in ipairs(before) do
@@ -3797,14 +3807,9 @@ if nextKey or list and list[commandAt] then
             items[length] = level
           end
         end
-      elseif n <= 128 then
-        F[128] = function(choice) -- Metadata.forChoice
-          return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
-        end
       else
-        F[129] = function(key) -- unshare
-          if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
-          return key.metadata
+        F[129] = function(choice) -- Metadata.forChoice
+          return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
         end
       end
     elseif n <= 148 then
@@ -3812,13 +3817,18 @@ if nextKey or list and list[commandAt] then
         if n <= 133 then
           if n <= 131 then
             if n <= 130 then
-              F[130] = function(key) -- readBlockAndInactive
+              F[130] = function(key) -- unshare
+                if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
+                return key.metadata
+              end
+            else
+              F[131] = function(key) -- readBlockAndInactive
                 local value = key.value
                 local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
                 if not head then return nil end
                 local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
                 if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-                local metadata = F[129](key) -- unshare
+                local metadata = F[130](key) -- unshare
                 if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
                 if inactiveUntil > now then
                   metadata.inactiveUntil = inactiveUntil
@@ -3826,21 +3836,21 @@ if nextKey or list and list[commandAt] then
                 end
                 return 33 + textBytes + 1
               end
-            else
-              F[131] = function(key) -- Metadata.loadInactive
-                local metadata = F[129](key) -- unshare
-                if not metadata.inactive then
-                  local text = metadata.inactiveText
-                  local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
-                  local units, from, ends = unpack(merged)
-                  metadata.merged = { units = units, from = from, ends = ends }
-                  metadata.inactive = F[115](text, 25, key.name) or {} -- Counts.decode
-                end
-                return metadata.inactive, metadata.merged
-              end
             end
           elseif n <= 132 then
-            F[132] = function(key) -- Metadata.encodeHeader
+            F[132] = function(key) -- Metadata.loadInactive
+              local metadata = F[130](key) -- unshare
+              if not metadata.inactive then
+                local text = metadata.inactiveText
+                local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
+                local units, from, ends = unpack(merged)
+                metadata.merged = { units = units, from = from, ends = ends }
+                metadata.inactive = F[116](text, 25, key.name) or {} -- Counts.decode
+              end
+              return metadata.inactive, metadata.merged
+            end
+          else
+            F[133] = function(key) -- Metadata.encodeHeader
               local metadata, policy = key.metadata, key.policy
               local header = policy.header
               if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -3853,25 +3863,17 @@ if nextKey or list and list[commandAt] then
                   break
                 end
                 local merged = metadata.merged
-                text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[116](metadata.inactive) -- Counts.encode
+                text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[117](metadata.inactive) -- Counts.encode
               until true
               local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
               return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
             end
-          else
-            F[133] = function(key, blockUs) -- Metadata.block
-              local metadata = F[129](key) -- unshare
-              if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
-            end
           end
         elseif n <= 135 then
           if n <= 134 then
-            F[134] = function(key) -- Metadata.storeChoice
-              if key.metadata.isShared then
-                key.metadata = key.policy.metadata
-              else
-                key.metadata.choice = key.policy.choice
-              end
+            F[134] = function(key, blockUs) -- Metadata.block
+              local metadata = F[130](key) -- unshare
+              if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
             end
           else
             F[135] = function(fields) -- OldestWaiters.decodeWaiter
@@ -3977,7 +3979,7 @@ if nextKey or list and list[commandAt] then
             for index, position in ipairs(refunds.positions) do
               numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
             end
-            text = text .. pack(F[74](#numbers), unpack(numbers)) -- Numbers.formatOf
+            text = text .. pack(F[75](#numbers), unpack(numbers)) -- Numbers.formatOf
             hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
           end
           return hasAny and F[143](policy) .. text or '' -- rulesIdOf
@@ -4021,8 +4023,8 @@ if nextKey or list and list[commandAt] then
               key2.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[131](key2) -- Metadata.loadInactive
-                  local oldInactive = F[131](key) -- Metadata.loadInactive
+                  local inactive = F[132](key2) -- Metadata.loadInactive
+                  local oldInactive = F[132](key) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
                     local totalUntil = count.limit.keepsPrevious and F[147](count.limit, count.state) -- clearLimit
                     if totalUntil then
@@ -4212,8 +4214,7 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[134](key) end -- Metadata.storeChoice
-              F[73](key, part.cost) -- KeyState.charge
+              F[74](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -4224,7 +4225,7 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[96](parts) -- Answers.pushPeeks
+          F[97](parts) -- Answers.pushPeeks
         end
       end
     elseif n <= 167 then
@@ -4249,8 +4250,7 @@ if nextKey or list and list[commandAt] then
       F[168] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
-        local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[97](key, 0, lastChoice) -- Answers.pushPrefix
+        F[98](key, 0, key.metadata.choice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
@@ -4301,5 +4301,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script aff97e79930ff66be143cfb8cc16aa29f2ce9b51 and "user_script:12", see line 12.
+-- If an error of Redis names the script e38352b18952531c14b465c97b30e46e8bdf668e and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -10,28 +10,21 @@ type PublishedCode = Pick<Publication, "policies" | "setsOverrides">;
 export class CodePolicies implements PolicyEditor {
   /** The policies as the code alone would have them. They validate and keep each edit, but decide no request. */
   readonly #code: PolicyEntries;
-  /** The policies whose requests have carried a grant. The limiter adds to it. */
-  readonly #withCarriedGrants: ReadonlySet<string>;
   /** Puts the operator's changes on top of the code's policies, and writes the result to the limiter. */
   readonly #live: LivePolicies;
-  /** The policies in which the code has called setOverride() or passed a grant. The dashboard cannot see those. */
+  /** The policies in which the code has called setOverride(). The dashboard cannot see those overrides. */
   readonly #withKeyLimits = new Set<string>();
   /** A cache, which each edit that affects it clears. */
   #published: PublishedCode | undefined;
 
   constructor(entries: PolicyEntries, live: LivePolicies) {
     this.#code = entries.copy();
-    this.#withCarriedGrants = entries.targets.policiesWithCarriedGrants;
     this.#live = live;
     for (const name of this.#code.listWritten()) this.#apply(name);
   }
 
   /** The same object until the code changes it. */
   get published(): PublishedCode {
-    for (const name of this.#withCarriedGrants) {
-      if (this.#code.named(name) !== undefined) this.#noteKeyLimits(name);
-    }
-
     this.#published ??= {
       policies: Object.fromEntries(
         this.#code.listWritten().map((name) => [name, this.#optionsOf(name)]),

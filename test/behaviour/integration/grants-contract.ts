@@ -3,7 +3,14 @@
 // reads a key's remaining units. The clock is real.
 
 import assert from "node:assert/strict";
-import { calendarWindow, concurrency, rateLimitHeaders, tokenBucket } from "tidegate";
+import {
+  type CheckRequest,
+  calendarWindow,
+  concurrency,
+  type Limiter,
+  rateLimitHeaders,
+  tokenBucket,
+} from "tidegate";
 import { test } from "vitest";
 import { type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
@@ -44,7 +51,7 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     ]);
 
     // Without the grant, as after a cancelled purchase, its units stay counted.
-    assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
+    assert.partialDeepStrictEqual((await limiter.usage({ ...request, grants: [] })).limits, [
       { limit: 50_000, used: 1_000 + 500 + 1 },
     ]);
   });
@@ -78,9 +85,7 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
   ])
     test(`a grant follows an upgrade to a plan with ${change}`, async () => {
       const { limiter, request } = limiterOf(free, { plans: { pro } });
-      // On a store's real clock, only a grant of the month's first day shows that it outlasts midnight.
-      const at = (await limiter.usage({ ...request, plan: "pro" })).limits[0]!.periodStart;
-      const grants = [limiter.prepareGrant(request, { id: "a", units: 500, at })];
+      const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
       const upgraded = { ...request, plan: "pro", grants };
 
       assert.equal((await limiter.check({ ...upgraded, cost: 50_000 + 500 })).allowed, true);
@@ -105,6 +110,63 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
       const { remaining } = await limiter.peek({ ...request, grants, cost: 0 });
       assert.equal(remaining, 1_000 + 500 - 1_200);
     });
+
+  // A plain check, a take and a reservation each have a path of their own through the stores.
+  const takers = {
+    check: (limiter: Limiter, request: CheckRequest) => limiter.check(request),
+    list: (limiter: Limiter, request: CheckRequest) =>
+      limiter.check([request, { ...request, key: "other", cost: 1, plan: undefined }]),
+    reservation: async (limiter: Limiter, request: CheckRequest) => {
+      const reservation = await limiter.reserve(request);
+      if (reservation.allowed) await limiter.settle(reservation);
+      return reservation;
+    },
+  };
+  for (const [name, take] of Object.entries(takers)) {
+    test(`usage needs only the key to show the grants of its last ${name}`, async () => {
+      const { limiter, request } = limiterOf(monthly(10), { plans: { pro: monthly(1_000) } });
+      const pro = { ...request, plan: "pro" };
+      const grants = [200, 300].map((units) =>
+        limiter.prepareGrant(pro, { id: `${units}`, units }),
+      );
+      const read = async (fields = {}) => (await limiter.usage({ ...request, ...fields })).limits;
+
+      await take(limiter, { ...pro, grants, cost: 1_200 });
+      assert.partialDeepStrictEqual(await read(), [{ used: 1_200, limit: 1_500, granted: 500 }]);
+      assert.partialDeepStrictEqual(await read({ plan: "pro" }), [{ limit: 1_500 }]);
+      assert.partialDeepStrictEqual(await read({ grants: grants.slice(1) }), [{ limit: 1_300 }]);
+
+      // One purchase is cancelled, and then the plan.
+      assert.equal((await take(limiter, { ...pro, grants: grants.slice(0, 1) })).allowed, false);
+      assert.partialDeepStrictEqual(await read(), [{ used: 1_200, limit: 1_200, granted: 200 }]);
+      assert.equal((await take(limiter, request)).allowed, false);
+      assert.partialDeepStrictEqual(await read(), [{ used: 1_200, limit: 10 }]);
+    });
+
+    test(`usage shows the plan of a denied ${name}, but not that of a peek`, async () => {
+      const plans = { pro: monthly(100), small: monthly(20) };
+      const { limiter, request } = limiterOf(monthly(10), { plans });
+      await take(limiter, { ...request, plan: "pro", cost: 65 });
+
+      assert.equal((await take(limiter, { ...request, plan: "small" })).allowed, false);
+      await limiter.peek({ ...request, plan: "pro" });
+      await limiter.check({ ...request, plan: "pro", cost: 0 });
+
+      const expected = { plan: "small", limits: [{ used: 65, limit: 20 }] };
+      assert.partialDeepStrictEqual(await limiter.usage(request), expected);
+    });
+  }
+
+  test("usage needs only the key to show a request's own limits with their grant", async () => {
+    const { limiter, request } = limiterOf(monthly(10));
+    const own = { ...request, limits: [{ ...monthly(70)[0]!, timeZone: "Europe/Berlin" }] };
+    const grants = [limiter.prepareGrant(own, { id: "a", units: 5 })];
+
+    await limiter.check({ ...own, grants, cost: 72 });
+
+    const { limits } = await limiter.usage(request);
+    assert.partialDeepStrictEqual(limits, [{ used: 72, limit: 75, granted: 5 }]);
+  });
 
   test("usage shows that a grant after a trial leaves nothing", async () => {
     const { limiter, policy, request } = limiterOf(monthly(5_000));

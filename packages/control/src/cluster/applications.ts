@@ -15,7 +15,7 @@ export interface Publication {
   readonly application: string;
   /** Each policy has its `coordination` set explicitly. */
   readonly policies: Readonly<Record<string, PolicyOptions>>;
-  /** The policies for which the code has called setOverride() or passed a grant. The dashboard sees neither. */
+  /** The policies for which the code has called setOverride(). The dashboard cannot see those overrides. */
   readonly setsOverrides: readonly string[];
   /** With a hashTag, the dashboard cannot find the counts. */
   readonly hasHashTag: boolean;

@@ -18,11 +18,11 @@ interface CardProps {
 }
 
 export function UsageCard({ explanation }: CardProps) {
-  const { limits, plan, allowed, limitName, estimated } = explanation;
+  const { limits, plan, allowed, limitName, estimated, isPlanAssumed } = explanation;
 
-  const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs }) => {
+  const rows = limits.map(({ name, summary, limit, used, granted, remaining, resetAfterMs }) => {
     const isExceeded = !allowed && name === limitName;
-    const usage = `${formatExact(limit - remaining)} of ${formatExact(limit)} used`;
+    const usage = `${formatExact(used)} of ${formatExact(limit)} used`;
     const usedShare = limit === 0 ? 0 : 1 - remaining / limit;
 
     return (
@@ -35,6 +35,7 @@ export function UsageCard({ explanation }: CardProps) {
         <Bar share={usedShare} tone={isExceeded ? "bad" : "accent"} />
         <p class="muted">
           {summary}
+          {granted !== undefined && `, and ${formatExact(granted)} granted`}
           {resetAfterMs > 0 && ` · full again in ${formatDuration(resetAfterMs)}`}
         </p>
       </li>
@@ -42,7 +43,7 @@ export function UsageCard({ explanation }: CardProps) {
   });
 
   return (
-    <Card title="Limits" aside={plan && `plan ${plan}`}>
+    <Card title="Limits" aside={isPlanAssumed ? "assuming no plan" : plan && `plan ${plan}`}>
       {rows.length > 0 ? (
         <ul class="rows">{rows}</ul>
       ) : (

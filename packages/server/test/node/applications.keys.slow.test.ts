@@ -24,17 +24,21 @@ describe("explain", SUITE_OPTIONS, () => {
     setOverride: { policies: { api }, setsOverrides: ["api"] },
   };
 
-  test("has no numbers once a request has carried a grant, and an operator's grant adds to it", async (t) => {
+  test("shows the grants of a key's last check, and an operator's grant adds to them", async (t) => {
     const { node, startApplication } = await startDashboard(t);
     const limits = [calendarWindow({ limit: 100, per: "year" })];
     const limiter = await startApplication({ policies: { api: { limits, timeout: "1s" } } });
     const grants = ["a", "b"].map((id) => limiter.prepareGrant(EVE, { id, units: 5 }));
-    const checkLimit = async () => (await limiter.check({ ...EVE, grants, cost: 0 })).limit;
+    const checkLimit = async (cost: number) =>
+      (await limiter.check({ ...EVE, grants, cost })).limit;
 
-    assert.equal(await checkLimit(), 110);
-    await eventually(async () =>
-      assert.match((await node.explain(EVE)).summary, /^Unknown: .*grants/),
-    );
+    assert.equal(await checkLimit(104), 110);
+    assert.partialDeepStrictEqual(await node.explain(EVE), {
+      allowed: true,
+      limits: [{ limit: 110, granted: 10, used: 104, remaining: 6 }],
+    });
+    const other = await node.explain({ ...EVE, key: "other" });
+    assert.partialDeepStrictEqual(other.limits, [{ limit: 100, used: 0 }]);
 
     // The request has a grant with the id "b" too. It counts once.
     for (const grant of [
@@ -43,7 +47,9 @@ describe("explain", SUITE_OPTIONS, () => {
     ]) {
       await node.call("POST", "/policies/api/grants", { key: EVE.key, ...grant });
     }
-    await eventually(async () => assert.equal(await checkLimit(), 130));
+    await eventually(async () => assert.equal(await checkLimit(0), 130));
+    await checkLimit(1);
+    assert.partialDeepStrictEqual((await node.explain(EVE)).limits, [{ limit: 130, used: 105 }]);
   });
 
   for (const [cause, publication] of Object.entries(publicationsByCause)) {

@@ -23,7 +23,7 @@ export interface KeyLimits {
   readonly current: LimitSet;
   /** The current limits, followed by those of the policy and of each plan. */
   readonly all: readonly LimitSet[];
-  /** Whether the request or an override has chosen a plan or limits. */
+  /** Whether `current` is from a request, an override or the key's last check, and so is no guess. */
   readonly isPlanKnown: boolean;
 }
 

@@ -23,8 +23,10 @@ import { type Resolved, resolve } from "./requests/resolve-request.ts";
 interface KeyHistory {
   /** The key's existing grant with the same id, if there is one. */
   readonly earlier: Grant | undefined;
-  /** The limits under which the key was last charged. */
+  /** The limits of the key's last check. */
   readonly lastLimits: LimitSet;
+  /** False if no check is on record, so that the key's requests may name any plan. */
+  readonly isPlanKnown: boolean;
 }
 
 /** See Limiter.prepareGrant(). */
@@ -36,7 +38,8 @@ export function prepareGrant(
   const resolved = resolve(context, request);
   if (resolved.entry.coordination === "gossip") throw gossipError();
 
-  const history = { earlier: undefined, lastLimits: resolved.target.limits };
+  // As in a check, a request without a plan has the policy's own limits.
+  const history = { earlier: undefined, lastLimits: resolved.target.limits, isPlanKnown: true };
   const grant = resolveGrant(context, resolved, options, history);
   return {
     version: GRANT_VERSION,
@@ -55,11 +58,12 @@ export function resolveGrant(
   context: CallContext,
   resolved: Resolved,
   options: GrantOptions,
-  { earlier, lastLimits }: KeyHistory,
+  history: KeyHistory,
 ): Grant {
   const terms = readTerms(context, options);
-  const limits = collectKeyLimits(resolved, lastLimits);
+  const limits = collectKeyLimits(resolved, history);
 
+  const { earlier } = history;
   if (earlier !== undefined) {
     validateRetry(earlier, options, limits.all);
     return earlier;
@@ -102,12 +106,13 @@ function readTimeUs(field: string, value: GrantOptions["at"]): number | undefine
   return timeUs;
 }
 
-function collectKeyLimits({ entry, target }: Resolved, current: LimitSet): KeyLimits {
+function collectKeyLimits({ entry, target }: Resolved, history: KeyHistory): KeyLimits {
+  const current = history.lastLimits;
   return {
     current,
     all: [current, ...limitSetsOf(entry.limits, entry.plans)],
-    // `choice` is empty unless the request has named a plan or brought its own limits.
-    isPlanKnown: target.limits.plan !== undefined || target.limits.choice !== "",
+    // An override may assign a plan.
+    isPlanKnown: history.isPlanKnown || target.limits.plan !== undefined,
   };
 }
 

@@ -4,7 +4,7 @@
 // plan before, so these calls change the parts of every unit of its policy, whichever limits are in force.
 //
 // A store converts a key's counts to the limits of a command, and operators rarely name the key's plan. So unblock(),
-// and a reset that leaves any count behind, first look up the limits of the key's last charge, and use those.
+// and a reset that leaves any count behind, first look up the limits of the key's last check, and use those.
 
 import { MEMORY_FULL, TidegateError } from "../errors.ts";
 import type { KeyRequest } from "../limiter.ts";
@@ -64,7 +64,7 @@ export function createPartsToChange(context: CallContext, request: KeyRequest): 
   return list;
 }
 
-/** Returns the key's parts under the plan or the limits of its last charge. */
+/** Returns the key's parts under the plan or the limits of its last check. */
 export async function findPartsOfLastCharge(requested: PartList): Promise<PartList> {
   // If the store is down, the change that follows reports it.
   const reading = await readKey(requested).catch(() => undefined);

@@ -7,6 +7,7 @@ import type { NamedLimits } from "./named-limits.ts";
 import { buildPolicy, isNever, type Policy } from "./policy.ts";
 import type { PolicyBase } from "./policy-settings.ts";
 import type { Cost } from "./request.ts";
+import { joinChoice } from "./stored-choice.ts";
 
 /** Where a list of limits comes from. */
 export interface LimitOrigin {
@@ -25,10 +26,14 @@ export interface LimitSet extends LimitOrigin, NamedLimits {
   readonly withoutGrants?: LimitSet;
 }
 
-/** @throws TidegateError INVALID_OPTION if a setting of the policy is invalid. */
+/**
+ * @param carriedGrants the sums of a request's grants, for the record of the key (stored-choice.ts).
+ * @throws TidegateError INVALID_OPTION if a setting of the policy is invalid.
+ */
 export function createLimitSet(
   { base, plan, choice }: LimitOrigin,
   { limits, names }: NamedLimits,
+  carriedGrants = "",
 ): LimitSet {
   const units = new Set(limits.map(({ unit }) => unit));
   const policies = [...units].map((unit) => {
@@ -36,7 +41,7 @@ export function createLimitSet(
       limits: limits.filter((limit) => limit.unit === unit),
       names: names.filter((_, index) => limits[index]!.unit === unit),
     };
-    return buildPolicy(base, ofUnit, { unit, choice });
+    return buildPolicy(base, ofUnit, { unit, choice: joinChoice(choice, carriedGrants) });
   });
   return { base, plan, choice, limits, names, policies };
 }

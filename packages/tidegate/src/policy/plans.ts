@@ -1,8 +1,8 @@
 // The two ways in which a request gets other limits than its policy's own: it names one of the policy's plans, such as
 // "pro", or it brings a list of limits, as from a database.
 //
-// A store keeps this choice with the key, so that a later call can find the limits under which the key was last
-// charged. For that, the LimitChoice of the request becomes a string, the `choice` of its LimitSet:
+// A store keeps this choice with the key, so that a later call can find the limits of the key's last
+// check. For that, the LimitChoice of the request becomes a string, the `choice` of its LimitSet:
 //
 //   {}                  ""
 //   { plan: "pro" }     "pro"
@@ -15,7 +15,7 @@ import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { readLimits } from "./named-limits.ts";
 import type { PolicyOptions } from "./policy-options.ts";
 import { type LimitChoice, requestError } from "./request.ts";
-import { createListCache, isListChoice } from "./request-limits.ts";
+import { createListCache } from "./request-limits.ts";
 
 /** The limits of a plan, in two sets that differ only in their `choice`. */
 export interface Plan {
@@ -85,11 +85,6 @@ export function createChooser(
       throw error instanceof TidegateError ? invalid(error.problem!, "INVALID_REQUEST") : error;
     }
   };
-}
-
-/** Returns the fields of a request that a stored choice stands for. */
-export function readChoice(choice: string): LimitChoice {
-  return isListChoice(choice) ? { limits: JSON.parse(choice) } : { plan: choice };
 }
 
 /** Returns a policy's own limits, and then those of each plan. */

@@ -1,7 +1,7 @@
 // Compiles the list of limits that a request brings in place of a plan, as from a database.
 //
 // The "choice" of such a list is its JSON. A store keeps it with the key, so that a later call can find the limits
-// under which the key was last charged.
+// of the key's last check.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";

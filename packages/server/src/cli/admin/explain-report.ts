@@ -96,9 +96,11 @@ function asForecast(summary: string): string {
 }
 
 function describeLimits({ limits }: Explanation): string[] {
-  return limits.map(({ name, remaining, limit, resetAfterMs, summary }) => {
+  return limits.map(({ name, used, remaining, limit, granted, resetAfterMs, summary }) => {
     const full = resetAfterMs === 0 ? "" : `, full again in ${formatDuration(resetAfterMs)}`;
-    return `${name}: ${formatNumber(remaining)} of ${formatNumber(limit)} left${full} (${summary})`;
+    const [units, word] = used > limit ? [used, "used"] : [remaining, "left"];
+    const extra = granted ? `, and ${formatNumber(granted)} granted` : "";
+    return `${name}: ${formatNumber(units)} of ${formatNumber(limit)} ${word}${full} (${summary}${extra})`;
   });
 }
 

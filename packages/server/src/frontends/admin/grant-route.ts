@@ -2,7 +2,7 @@
 // own id, so grants add up, even if they were made on both sides of a partition.
 
 import { countedKey, formatNumber } from "tidegate/internal/options";
-import { rememberedChoice } from "tidegate/internal/service";
+import { readKeyRecord } from "tidegate/internal/service";
 import { drawBytes } from "tidegate-control/base";
 import { toChanges } from "../../node/changes/edits.ts";
 import { showChange } from "../../node/changes/past-changes.ts";
@@ -27,8 +27,14 @@ export async function addGrant(call: EditCall, fields: GrantFields): Promise<Cha
   const { key, id = drawBytes(RANDOM_ID_BYTES).toString("hex"), ...options } = fields;
   const { name: policy } = findPolicy(call, call.pathParameter);
   await call.node.plainKeys.prepare([{ policy, key }]);
-  const lastPlanOrLimits = await rememberedChoice(call.node.limiter, { policy, key });
-  const lastRequest: LastRequest = { policy, key, ...lastPlanOrLimits };
+  const { choice, isKnown } = await readKeyRecord(call.node.limiter, { policy, key });
+  const lastRequest: LastRequest = {
+    policy,
+    key,
+    plan: choice.plan,
+    limits: choice.limits,
+    isKnown,
+  };
 
   const change = await recordGrant(call, lastRequest, { ...options, id });
 

@@ -73,7 +73,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   usage: route(CALLS.usage, (found) => toJson({ usages: [found].flat() }), results.usages, {
     summary: "Return the spent and the held units of keys, with their periods; change nothing",
     description:
-      "Without `plan` and `limits`, those of a key's last charge apply. If the store does not answer, the call " +
+      "Without `plan` and `limits`, those of a key's last check apply. If the store does not answer, the call " +
       "fails with 503.",
   }),
   reserve: route(CALLS.reserve, toJson, results.reservation, {

@@ -13,6 +13,7 @@ const DECISION_FIELDS = [
   "allowedAt",
   "onlyHeld",
   "isUnused",
+  "isPlanAssumed",
   "estimated",
   "source",
 ] as const;
@@ -70,7 +71,7 @@ function whyDecisionIsUnknown(
   if (isBlockedByOperator) return undefined;
   if (code.differs) return "the nodes have different versions of this policy";
   if (code.setsOverrides) {
-    return "the code calls setOverride() or passes grants, and may give this key other limits";
+    return "the code calls setOverride(), and may give this key other limits";
   }
 
   // Such an override decides without any count.

@@ -2,7 +2,13 @@
 // behind it, and the key's recent denials. It only peeks, so it changes no count.
 
 import type { Decision } from "tidegate";
-import { findMisfit, type OverrideDefinition, overrideSetBy, untilOf } from "tidegate-control";
+import {
+  findMisfit,
+  type LivePolicy,
+  type OverrideDefinition,
+  overrideSetBy,
+  untilOf,
+} from "tidegate-control";
 import { toIso } from "tidegate-control/base";
 import type { History } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
@@ -11,13 +17,22 @@ import { qualifyForApplication } from "./explain-code.ts";
 import type { Explanation, Outlook } from "./explanation-resources.ts";
 import { listGrants } from "./key-grants.ts";
 import { type AppliedLimit, buildOutlook, type PolicyRequest, readLimits } from "./key-limits.ts";
-import { completeRequest, type ExplainQuery, peekAllLimits, peekHiddenBlock } from "./peek-key.ts";
+import {
+  completeRequest,
+  type ExplainQuery,
+  findRecord,
+  peekAllLimits,
+  peekHiddenBlock,
+} from "./peek-key.ts";
 import { showCode, showOverride } from "./policy-list.ts";
 import { describeMissingDenials, recentDenials } from "./recent-denials.ts";
+
+const PLAN_ASSUMED = "Its plan is not on record, so this assumes that its requests name none.";
 
 /** The facts about a key that its decision alone does not tell. Each adds a sentence to the summary. */
 interface Remarks {
   readonly isUnused: boolean;
+  readonly isPlanAssumed: boolean;
   /** The remaining time of a block that the decision does not name. */
   readonly hiddenBlockMs: number | undefined;
   /** A frontend that uses the policy, but never builds such a key. */
@@ -34,7 +49,8 @@ export async function explain(
   history?: History,
 ): Promise<Explanation> {
   await node.plainKeys.prepare([query]);
-  const request = await completeRequest(node, query, history);
+  const record = await findRecord(node, query);
+  const request = await completeRequest(node, query, record, history);
   const { policy, cost } = request;
   const { policies } = node.control;
   const { revision, fileHash } = policies;
@@ -50,10 +66,15 @@ export async function explain(
     : describeFreshness(node, decision, livePolicy.coordination);
 
   const limits = readLimits(node, { ...request, plan: decision.plan }, override);
-  const outlook = buildOutlook(decision, limits.applied);
+  const outlook = buildOutlook(decision, limits.applied, record?.limits);
 
   const remarks: Remarks = {
     isUnused: !decision.estimated && hasNoCounts(decision, outlook),
+    isPlanAssumed:
+      record?.isKnown === false &&
+      decision.plan === undefined &&
+      !overrideDecides &&
+      mayRequestsNamePlan(livePolicy),
     misfit: findKeyMisfit(node, request),
     hiddenBlockMs: overrideDecides ? undefined : await peekHiddenBlock(node, request, decision),
   };
@@ -74,6 +95,7 @@ export async function explain(
     definitions: limits.withOverride,
     baseLimits: limits.withoutOverride,
     isUnused: remarks.isUnused || undefined,
+    isPlanAssumed: remarks.isPlanAssumed || undefined,
     estimated: decision.estimated,
     blocked: blocked || undefined,
     override: shownOverride,
@@ -106,6 +128,11 @@ function findPlanUnderBlock(
   return isInForce ? (assigned.plan ?? plan) : plan;
 }
 
+/** Under gossip, only an override can assign a plan. */
+function mayRequestsNamePlan({ definition, coordination }: LivePolicy): boolean {
+  return coordination !== "gossip" && Object.keys(definition.plans ?? {}).length > 0;
+}
+
 /** Returns null if no wait helps. */
 function findAllowedAt({ sharedClock }: ServiceNode, { retryAfterMs }: Decision): string | null {
   return retryAfterMs === null ? null : toIso(sharedClock.nowMs() + retryAfterMs);
@@ -131,9 +158,10 @@ function describePast(
   };
 }
 
-function describeRemarks({ isUnused, hiddenBlockMs, misfit }: Remarks): string[] {
+function describeRemarks({ isUnused, isPlanAssumed, hiddenBlockMs, misfit }: Remarks): string[] {
   const sentences: string[] = [];
   if (isUnused) sentences.push("This key has no counts.");
+  if (isPlanAssumed) sentences.push(PLAN_ASSUMED);
   if (hiddenBlockMs !== undefined) sentences.push(describeHiddenBlock(hiddenBlockMs));
   if (misfit !== undefined) sentences.push(`This key cannot come from ${misfit}.`);
   return sentences;

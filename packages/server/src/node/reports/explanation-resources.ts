@@ -27,6 +27,12 @@ const outlook = resource(
     limits: listOf(
       resource("LimitState", {
         ...limitStatus.entries,
+        used: count(
+          "The units in use, including those of open reservations. They may exceed `limit`.",
+        ),
+        granted: v.optional(
+          count("The part of `limit` that comes from grants. It is absent without any."),
+        ),
         summary: text(),
         windowMs: optionalOf(
           v.number(),
@@ -131,6 +137,11 @@ export const explanation = resource("Explanation", {
     flag("True if the numbers are estimates, because nodes allow the key units on credit."),
   ),
   isUnused: v.optional(flag("True if nothing is counted for the key at present.")),
+  isPlanAssumed: v.optional(
+    flag(
+      "True if the key's plan is not on record, so that the numbers are those of a request without a plan.",
+    ),
+  ),
   override: v.optional(overrideEntry),
   grants: v.optional(
     listOf(change, "The grants of the key that have not expired. It is absent if there are none."),

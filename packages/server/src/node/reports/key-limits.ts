@@ -5,6 +5,7 @@ import {
   isCounted,
   type KeyStatus,
   type Limit,
+  type LimitUsage,
   type OverrideOptions,
 } from "tidegate";
 import { describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
@@ -67,8 +68,15 @@ function pairWithWritten(
   });
 }
 
-/** Returns the decision with the state of each limit, if the decision has the numbers of all, in the same order. */
-export function buildOutlook(decision: KeyStatus, appliedLimits: readonly AppliedLimit[]): Outlook {
+/**
+ * Returns the decision with the state of each limit, if the decision has the numbers of all, in the same order.
+ * @param usages from a read just before. A decision shows neither grants nor the units beyond a limit.
+ */
+export function buildOutlook(
+  decision: KeyStatus,
+  appliedLimits: readonly AppliedLimit[],
+  usages: readonly LimitUsage[] = [],
+): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isComplete = isCounted(decision) && decision.limits.length === appliedLimits.length;
   if (!isComplete) return { allowed, limitName, retryAfterMs, limits: [] };
@@ -79,8 +87,12 @@ export function buildOutlook(decision: KeyStatus, appliedLimits: readonly Applie
     // Windows serve to compare a limit with the key's history, which counts only the first unit. A limit with permits
     // allows no fixed number in a window.
     const showsWindow = state.unit === firstUnit && !hasTrait([written], "holdsPermits");
+    const usage = usages.find(({ name }) => name === state.name);
+    const excess = usage && state.remaining === 0 ? usage.used + usage.held - state.limit : 0;
     return {
       ...state,
+      used: state.limit - state.remaining + Math.max(excess, 0),
+      granted: usage?.granted,
       summary: describeLimit(written),
       windowMs: showsWindow ? windowMs : undefined,
     };

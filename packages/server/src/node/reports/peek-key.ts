@@ -3,7 +3,7 @@
 
 import type { CheckRequest, Cost, Decision, KeyStatus } from "tidegate";
 import { isBlocked } from "tidegate/internal/options";
-import { rememberedChoice } from "tidegate/internal/service";
+import { type KeyRecord, readKeyRecord } from "tidegate/internal/service";
 import type { History } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import type { Explanation } from "./explanation-resources.ts";
@@ -14,19 +14,22 @@ export type ExplainQuery = Pick<Explanation, "policy" | "key" | "plan"> & {
   readonly cost?: Cost | undefined;
 };
 
-type CompleteRequest = ExplainQuery & Pick<CheckRequest, "limits"> & { readonly cost: Cost };
+type CompleteRequest = ExplainQuery &
+  Pick<CheckRequest, "limits" | "grants"> & { readonly cost: Cost };
 
-/** Adds the plan or limits that the key's requests last chose, and a cost: by default that of the key's denials. */
+/** Returns undefined if the store is down. We then go on with the query's plan, and the decision shows the outage. */
+export function findRecord(node: ServiceNode, query: ExplainQuery): Promise<KeyRecord | undefined> {
+  return readKeyRecord(node.limiter, query).catch(() => undefined);
+}
+
+/** Adds the plan or limits and the grants of the key's last check, and a cost: by default that of the key's denials. */
 export async function completeRequest(
   node: ServiceNode,
   query: ExplainQuery,
+  record: KeyRecord | undefined,
   history: History | undefined,
 ): Promise<CompleteRequest> {
-  // If the store is down, we go on with the query's plan. The decision will show the outage.
-  const lastChoice = await rememberedChoice(node.limiter, query).catch(() => ({
-    limits: undefined,
-  }));
-  const request = { ...query, ...lastChoice };
+  const request = { ...query, ...record?.choice };
   if (query.cost !== undefined) return { ...request, cost: query.cost };
 
   const usualRequest = { ...request, cost: usualCost(node, request) };

@@ -1,5 +1,5 @@
 // A grant gives a key extra units in a calendar window, until the end of its period. Callers may name a plan in each
-// check, so the node goes by the plan with which the key was last charged. All tests use the key "a".
+// check, so the node goes by the plan of the key's last check. All tests use the key "a".
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
@@ -36,14 +36,14 @@ async function startWithPolicy(context: TestContext, definition: object) {
 
   return {
     admin,
-    charge: (fields: { plan: string; cost?: number }) =>
+    charge: (fields: { plan?: string; cost?: number }) =>
       http("POST", "/v1/check", { policy: "paid", key: "a", ...fields }),
     grant: (fields: { units: number; periodEnd?: string }) =>
       admin.call("POST", "/policies/paid/grants", { key: "a", ...fields }),
   };
 }
 
-test("a grant and an explanation use the plan of the key's last charge", async (context) => {
+test("a grant and an explanation use the plan of the key's last check", async (context) => {
   const { admin, charge, grant } = await startWithPolicy(context, MONTHLY_PLAN);
   await charge({ plan: "pro" });
 
@@ -51,6 +51,43 @@ test("a grant and an explanation use the plan of the key's last charge", async (
 
   const { limits } = await admin.explain({ policy: "paid", key: "a" });
   assert.partialDeepStrictEqual(limits, [{ limit: 100 + 5 }]);
+});
+
+test("an explanation shows the plan of a denied check, and all used units", async (context) => {
+  const plans = { pro: perMonth(100), small: perMonth(20) };
+  const { admin, charge } = await startWithPolicy(context, { limits: perMonth(5), plans });
+  await charge({ plan: "pro", cost: 65 });
+
+  await charge({ plan: "small" });
+
+  assert.partialDeepStrictEqual(await admin.explain({ policy: "paid", key: "a" }), {
+    allowed: false,
+    plan: "small",
+    limits: [{ used: 65, limit: 20, remaining: 0 }],
+  });
+});
+
+test("an explanation says if it has to assume a plan", async (context) => {
+  const { admin, charge } = await startWithPolicy(context, MONTHLY_PLAN);
+  const explain = (fields = {}) => admin.explain({ policy: "paid", key: "a", ...fields });
+
+  assert.equal((await explain()).isPlanAssumed, true);
+  assert.match((await explain()).summary, /plan is not on record/);
+  assert.equal((await explain({ plan: "pro" })).isPlanAssumed, undefined);
+
+  await charge({});
+  assert.equal((await explain()).isPlanAssumed, undefined);
+});
+
+test("a grant ends with the period of the key's last check, so a later plan does not get it again", async (context) => {
+  const { admin, charge, grant } = await startWithPolicy(context, DAILY_AND_MONTHLY_PLANS);
+  await charge({ plan: "free" });
+
+  const { after } = await grant({ units: 5 });
+
+  assert.equal(after.periodEnd, after.period.end);
+  assert.equal(after.period.per, "day");
+  assert.equal((await admin.explain({ policy: "paid", key: "a" })).limits[0]!.granted, 5);
 });
 
 test("grants first cover what a key has used beyond its lowered limit", async (context) => {
@@ -66,9 +103,8 @@ test("grants first cover what a key has used beyond its lowered limit", async (c
   assert.equal((await grant({ units: 80 })).remaining, 20 + 5 + 5 + 80 - used);
 });
 
-test("a grant for a daily plan lasts until the first of the month, in case the key has upgraded", async (context) => {
-  const { charge, grant } = await startWithPolicy(context, DAILY_AND_MONTHLY_PLANS);
-  await charge({ plan: "free" });
+test("a grant for a daily plan lasts until the first of the month, if no plan is on record", async (context) => {
+  const { grant } = await startWithPolicy(context, DAILY_AND_MONTHLY_PLANS);
 
   const { summary } = await grant({ units: 5 });
 
@@ -80,8 +116,8 @@ const midnightIn = (summary: string) => /\((\S+) if/.exec(summary)![1]!;
 
 test("a grant that ends just after midnight does not give a daily plan its units twice", async (context) => {
   const { charge, grant } = await startWithPolicy(context, DAILY_AND_MONTHLY_PLANS);
-  await charge({ plan: "free" });
   const midnight = midnightIn((await grant({ units: 5 })).summary);
+  await charge({ plan: "free" });
   const periodEnd = midnight.replace("T00:00", "T00:30");
 
   const change = await grant({ units: 5, periodEnd });

@@ -1,6 +1,6 @@
 // The metadata of a key: the parts of its state that most keys do not have. Lua twin: lua/metadata.lua.
 // - Its block, during which all its requests are denied.
-// - The plan or limits under which units were last taken from it.
+// - The plan or limits and the grants of its last check.
 // - Its inactive counts: its states under limits that no longer apply. They are kept in case those limits come back.
 
 import { keptForPrevious } from "../calendar-window/arithmetic.ts";
@@ -13,7 +13,7 @@ import type { State } from "./state.ts";
  * permit is released. All instants are in microseconds.
  */
 export interface KeyMetadata {
-  /** The plan or limits that the last charge has chosen, as in Policy.choice; "" if it has chosen none. */
+  /** The `choice` of the Policy of its last check, whether that was allowed or not. */
   readonly choice: string;
   /** End of the block, and its whole length. Both are 0 without a block. */
   readonly blockedUntil: number;

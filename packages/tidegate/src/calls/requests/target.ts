@@ -69,9 +69,6 @@ interface Query {
 type FoundOverride = NonNullable<ReturnType<OverrideTable["find"]>>;
 
 export class TargetFinder {
-  /** The policies whose requests have carried a grant. A dashboard cannot know the limits of their keys. */
-  readonly policiesWithCarriedGrants = new Set<string>();
-
   readonly #grants: GrantTable;
   readonly #clock: Clock;
   readonly #warn: (warning: Warning, topic?: string) => void;
@@ -125,8 +122,6 @@ export class TargetFinder {
     const carried = readCarriedGrants({ policy: name, key: countedKey(key) }, grants!);
     if (carried.size === 0) return undefined;
     if (coordination === "gossip") throw gossipError();
-
-    this.policiesWithCarriedGrants.add(name);
     return carried;
   }
 

@@ -1,10 +1,10 @@
 // Reads the counters of a key from its store. A key has one counter for each unit, such as requests and tokens.
 //
 // Counts make sense only under the right limits, but a caller often knows only the key, and not its plan. So each
-// counter remembers the "choice" of its last charge: the plan that the request named, or the limits that it brought.
-// If the caller names neither, we look for such a choice, and read the key again under it.
+// counter remembers the "choice" of its last check: the plan or limits of that request, and its grants. We fill in what
+// the caller has left out from that record, and read the key again.
 
-import { readChoice } from "../../policy/plans.ts";
+import { readChosenGrants, readChosenLimits } from "../../policy/stored-choice.ts";
 import type { CallPart, PartUsage } from "../../ports/store.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import { hasChoice } from "../requests/target.ts";
@@ -34,11 +34,12 @@ interface KeyReading {
 export async function readKey(list: PartList): Promise<KeyReading> {
   const resolved = list.firstRequest;
   const counters = await readCounters(resolved.parts);
-  if (hasChoice(resolved.request)) return { list, counters };
+  const { request } = resolved;
+  if (hasChoice(request) && request.grants !== undefined) return { list, counters };
 
   const remembered = await readUnderRememberedChoice(list, counters);
   if (remembered !== undefined) return remembered;
-  if (counters.some(isInUse)) return { list, counters };
+  if (hasChoice(request) || counters.some(isInUse)) return { list, counters };
 
   // The key seems unused. But its plan may count only in units that the policy's own limits lack.
   const ofOtherUnits = await readCounters(list.listOtherUnits(resolved));
@@ -70,15 +71,23 @@ async function readUnderRememberedChoice(
   return undefined;
 }
 
-/** Returns the same request with a plan or limits. Undefined if nothing was chosen, or if that is no longer valid. */
+/** Returns the request with the fields that it lacks and a record has. Undefined if there are no such fields. */
 function withChoice({ context, firstRequest }: PartList, choice: string): PartList | undefined {
   if (choice === "") return undefined;
 
+  const { request, entry, key } = firstRequest;
+  const owner = { policy: entry.name, key };
   try {
-    const request = { ...firstRequest.request, ...readChoice(choice) };
-    return createParts(context, request, { withFixed: true });
+    const addedLimits = hasChoice(request) ? {} : readChosenLimits(choice);
+    const addedGrants = request.grants
+      ? []
+      : readChosenGrants(choice, owner, context.entries.clock.now());
+    if (!hasChoice(addedLimits) && addedGrants.length === 0) return undefined;
+
+    const grants = request.grants ?? addedGrants;
+    return createParts(context, { ...request, ...addedLimits, grants }, { withFixed: true });
   } catch {
-    // The plan has been removed, or the limits no longer fit the policy.
+    // The plan has been removed, the limits no longer fit the policy, or the record is damaged.
     return undefined;
   }
 }
@@ -99,6 +108,6 @@ function isInUse({ limits }: CounterReading): boolean {
 }
 
 /** Whether a counter is in use, or has the total of its previous period, which the option `keepPrevious` keeps. */
-function hasAnyCount(counter: CounterReading): boolean {
+export function hasAnyCount(counter: CounterReading): boolean {
   return isInUse(counter) || counter.limits.some(({ previous }) => previous);
 }

@@ -7,13 +7,14 @@ import type { LimitUsage } from "../../decisions/usage.ts";
 import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../../limiter.ts";
 import { inOrderOf, type LimitSet } from "../../policy/limit-set.ts";
 import { requestError } from "../../policy/request.ts";
+import { splitChoice } from "../../policy/stored-choice.ts";
 import { isOnCredit } from "../../ports/parts.ts";
 import { contextOf } from "../call-context.ts";
 import { describePolicy } from "../requests/describe-policy.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import type { PolicyEntry } from "../requests/policy-entry.ts";
 import type { Target } from "../requests/target.ts";
-import { type CounterReading, readKey } from "./read-key.ts";
+import { type CounterReading, hasAnyCount, readKey } from "./read-key.ts";
 
 /** @param requested the counters of a single request. */
 export async function usageOfKey(requested: PartList): Promise<KeyUsage> {
@@ -32,17 +33,32 @@ export async function usageOfKey(requested: PartList): Promise<KeyUsage> {
   });
 }
 
+/** A key as its last check has left it. */
+export interface KeyRecord {
+  /** The plan or limits, and the grants, under which `usage` reads the key. */
+  readonly choice: LimitChoice;
+  /** False if the key has no record, or one with a plan that is gone. The choice is then that of the caller. */
+  readonly isKnown: boolean;
+  readonly limits: readonly LimitUsage[];
+}
+
 /**
- * Returns the plan or the limits under which `usage` would read a key, for the service.
+ * Reads a key like `usage`, for the service. It also reads limits on credit, whose counts are estimates.
  * @throws TidegateError as `usage`.
  */
-export async function rememberedChoice(
-  limiter: Limiter,
-  request: KeyRequest,
-): Promise<LimitChoice> {
-  const { list } = await readKey(createParts(contextOf(limiter), request, { withFixed: true }));
-  const { plan, limits } = list.firstRequest.request;
-  return { plan, limits };
+export async function readKeyRecord(limiter: Limiter, request: KeyRequest): Promise<KeyRecord> {
+  const requested = createParts(contextOf(limiter), request, { withFixed: true });
+  const { list, counters } = await readKey(requested);
+  const { plan, limits, grants } = list.firstRequest.request;
+
+  const usages = counters.flatMap((counter) => counter.limits);
+  return {
+    choice: { plan, limits, grants },
+    isKnown:
+      list !== requested ||
+      counters.some((counter) => splitChoice(counter.chosen)[0] === "" && hasAnyCount(counter)),
+    limits: withGranted(usages, list.firstRequest.target.limits),
+  };
 }
 
 /**

@@ -4,11 +4,20 @@
 // only raises the number of a calendar window. That happens last, after the plan and the override have chosen the
 // limits, so a grant survives a change of either.
 
+import { MAX_UNITS } from "../../options/options.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import { LargeMap } from "../../platform/large-map.ts";
 import { countedKey } from "../counted-key.ts";
 import type { LimitSet } from "../limit-set.ts";
-import { findRaised, type Grant, type GrantEntry, toEntry } from "./granted-window.ts";
+import type { GrantSum } from "../stored-choice.ts";
+import {
+  findRaised,
+  findRaisedUntil,
+  type Grant,
+  type GrantEntry,
+  idPairOf,
+  toEntry,
+} from "./granted-window.ts";
 import { RaisedLimits } from "./raised-limits.ts";
 
 /** Identifies a grant. */
@@ -64,7 +73,11 @@ export class GrantTable {
 
     const extraUnits = sumGrants(limits, grants, nowUs);
     if (extraUnits === undefined) return limits;
-    return this.#raisedLimits.getOrCreate(limits, extraUnits, this.#byKey.size);
+
+    // Every process has the saved grants, so the store need only record the others.
+    const unsaved = [...carried].flatMap(([id, grant]) => (saved.has(id) ? [] : [grant]));
+    const carriedGrants = encodeSums(limits, unsaved, nowUs);
+    return this.#raisedLimits.getOrCreate(limits, extraUnits, carriedGrants, this.#byKey.size);
   }
 
   #nameOf(policy: string, key: string): string {
@@ -82,6 +95,26 @@ export class GrantTable {
     }
     if (grants.size === 0) this.#byKey.delete(policyAndKey);
   }
+}
+
+/** Returns the sums of the grants that apply now, as JSON that does not depend on their order; "" if none applies. */
+function encodeSums(limitSet: LimitSet, grants: readonly GrantEntry[], nowUs: number): string {
+  if (grants.length === 0) return "";
+
+  const sums = new Map<string, GrantSum>();
+  for (const grant of grants) {
+    const window = limitSet.limits[findRaised(limitSet, grant, nowUs)];
+    if (window?.algorithm !== "calendar-window") continue;
+
+    const endMs = findRaisedUntil(window, grant, nowUs) / 1_000;
+    const sum = getOrCreate(
+      sums,
+      `${window.id} ${endMs}`,
+      (): GrantSum => [...idPairOf(window), 0, endMs],
+    );
+    sum[2] = Math.min(sum[2] + grant.units, MAX_UNITS);
+  }
+  return sums.size === 0 ? "" : JSON.stringify([...sums.values()].sort());
 }
 
 /** Returns the extra units by limit. For speed, it returns undefined instead of an array if no grant applies. */

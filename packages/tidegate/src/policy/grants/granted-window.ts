@@ -53,6 +53,14 @@ export function findRaised(set: LimitSet, grant: GrantEntry, nowUs: number): num
   return set.limits.indexOf(window);
 }
 
+/** Returns the instant until which a grant raises the window that it raises now. */
+export function findRaisedUntil(window: CalendarLimit, grant: GrantEntry, nowUs: number): number {
+  const boundaries = window.calendar.boundariesAround(nowUs);
+  const ownPeriodEndUs = grant.atUs < boundaries[WINDOW_START]! ? 0 : boundaries[WINDOW_END]!;
+  const movedEndUs = hasBillingDayMoved(grant, window, nowUs) ? toUs(grant.period.end) : 0;
+  return Math.min(Math.max(ownPeriodEndUs, movedEndUs), grant.periodEndUs);
+}
+
 /** Each check of a key looks up all its grants, so the search is cached. memoize() cannot store undefined. */
 const windowFinderOf = memoize((set: LimitSet) =>
   memoize((grant: Grant) => findGrantedWindow(set, grant) ?? null),

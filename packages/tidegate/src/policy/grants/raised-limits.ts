@@ -10,29 +10,41 @@ import { createLimitSet, type LimitSet } from "../limit-set.ts";
 const MAX_STALE_SETS = 10_000;
 
 export class RaisedLimits {
-  /** For each list of limits: its raised versions, by their extra units, such as "0,500". */
+  /** For each list of limits: its raised versions, by their extra units, such as "0,500", and carried grants. */
   readonly #versionsOf = memoize((_limits: LimitSet) => new Map<string, LimitSet>());
 
   /**
    * @param extraUnits one number for each of the limits.
+   * @param carriedGrants the part of those units that a request has carried, as a store records it.
    * @param keyCount the number of keys with an operator's grants. Each needs one version at most. Any further versions
    * are stale, or belong to grants that requests have carried.
    */
-  getOrCreate(limits: LimitSet, extraUnits: readonly number[], keyCount: number): LimitSet {
+  getOrCreate(
+    limits: LimitSet,
+    extraUnits: readonly number[],
+    carriedGrants: string,
+    keyCount: number,
+  ): LimitSet {
     const versions = this.#versionsOf(limits);
     // We do not know which are stale. Those in use are soon created again.
     if (versions.size > keyCount + MAX_STALE_SETS) versions.clear();
-    return getOrCreate(versions, extraUnits.join(), () => addUnits(limits, extraUnits));
+    return getOrCreate(versions, extraUnits.join() + carriedGrants, () =>
+      addUnits(limits, extraUnits, carriedGrants),
+    );
   }
 }
 
-function addUnits(limitSet: LimitSet, extraUnits: readonly number[]): LimitSet {
+function addUnits(
+  limitSet: LimitSet,
+  extraUnits: readonly number[],
+  carriedGrants: string,
+): LimitSet {
   const limits = limitSet.limits.map((limit, index) => {
     const extra = extraUnits[index];
     return extra ? { ...limit, limit: Math.min(limit.limit + extra, MAX_UNITS) } : limit;
   });
   return {
-    ...createLimitSet(limitSet, { limits, names: limitSet.names }),
+    ...createLimitSet(limitSet, { limits, names: limitSet.names }, carriedGrants),
     withoutGrants: limitSet,
   };
 }

@@ -111,8 +111,7 @@ export class MemoryCommands {
     const usage = {
       limits: buildUsage(policy, answerForOneUnit, this.steps.ledgers.holdsOf(part, now)),
       blockedUntil: answer.blockedUs > 0 ? now + answer.blockedUs : 0,
-      // If the caller names no limits, such as a plan, report those that the key's last charge chose.
-      chosen: policy.choice === "" ? metadataOf(answer.state).choice : "",
+      chosen: metadataOf(answer.state).choice,
       source: "local",
     } as const;
 

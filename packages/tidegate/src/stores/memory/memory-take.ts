@@ -158,6 +158,10 @@ function applyVerdict(
   const { now } = answer.state;
   if (command.waiter !== undefined) updateWaiter(steps, command.waiter, answer, verdict);
 
+  // A denial is recorded too: it is often the first check of a key on a smaller plan.
+  const { table, slot } = answer.location;
+  if (changesCounts(command, part)) table.setChoice(slot, part.policy.choice);
+
   const isTaken = verdict === "allowed" && wait === 0;
   if (isTaken) takePart(steps, command, answer, now);
   answer.held = steps.ledgers.heldFor(part, wait, now);
@@ -196,7 +200,6 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   }
 
   steps.reportCharge(policy, key, cost);
-  if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice);
   answer.receipt = spans
     ? takeSpansFrom(policy.limits, state, { cost, spans }, refunds)
     : takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);

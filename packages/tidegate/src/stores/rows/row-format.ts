@@ -10,6 +10,7 @@
 
 import type { Refunds } from "../../algorithms/state/refunds.ts";
 import { getOrCreate } from "../../platform/collections.ts";
+import { joinChoice, splitChoice } from "../../policy/stored-choice.ts";
 import type { LedgerData } from "../memory/key-ledgers.ts";
 import type { RecordStatus } from "../memory/recorded-answers.ts";
 import type { CountName } from "../memory/tables/key-table.ts";
@@ -90,6 +91,8 @@ type EncodedMetadata = [
   merged: [units: number, from: number, until: number],
   inactiveUntil: number,
   inactive: [id: string, limit: LimitsIndex, numbers: readonly number[], entries: EncodedEntries][],
+  /** The second half of the choice. It stands apart, so that version 0.1 can read the first. */
+  grants?: string,
 ];
 
 type EncodedLedger = [
@@ -251,8 +254,9 @@ function decodeState(state: EncodedState | [], limitsAt: LimitsAt): KeyRow["stat
 
 function encodeMetadata(metadata: SavedMetadata, indexOf: IndexOfLimits): EncodedMetadata {
   const { choice, blockedUntil, blockUs, merged, inactiveUntil, inactive } = metadata;
-  return [
-    choice,
+  const [limits, grants] = splitChoice(choice);
+  const encoded: EncodedMetadata = [
+    limits,
     [blockedUntil, blockUs],
     [merged.units, merged.from, merged.until],
     inactiveUntil,
@@ -260,10 +264,14 @@ function encodeMetadata(metadata: SavedMetadata, indexOf: IndexOfLimits): Encode
       return [id, indexOf([limit]), numbers, encodeEntries(entries)];
     }),
   ];
+  if (grants !== "") encoded.push(grants);
+  return encoded;
 }
 
 function decodeMetadata(metadata: EncodedMetadata, limitsAt: LimitsAt): SavedMetadata {
-  const [choice, [blockedUntil, blockUs], [units, from, until], inactiveUntil, counts] = metadata;
+  const [limits, [blockedUntil, blockUs], [units, from, until], inactiveUntil, counts, grants] =
+    metadata;
+  const choice = joinChoice(limits, grants);
   const inactive = counts.map(([id, index, numbers, entries]) => {
     return { id, limit: limitsAt(index)[0]!, numbers, entries: decodeEntries(entries) };
   });

@@ -21,12 +21,14 @@ export interface GrantOptions {
 }
 
 /**
- * The key, with any plan or limits with which it was last charged. Those may have another billing day than the limits
+ * The key, with any plan or limits of its last check. Those may have another billing day than the limits
  * of the policy, and so decide when the grant ends.
  */
 export interface LastRequest extends Pick<CheckRequest, "plan" | "limits"> {
   readonly policy: string;
   readonly key: string;
+  /** False if no check of the key is on record. */
+  readonly isKnown: boolean;
 }
 
 /**
@@ -35,7 +37,7 @@ export interface LastRequest extends Pick<CheckRequest, "plan" | "limits"> {
  */
 export function buildGrant(
   { limiter, sharedClock }: ServiceNode,
-  lastRequest: LastRequest,
+  { isKnown: isPlanKnown, ...lastRequest }: LastRequest,
   options: GrantOptions,
   existing: Change | undefined,
 ) {
@@ -47,7 +49,12 @@ export function buildGrant(
   const configured = resolve(internals, { policy: lastRequest.policy, key: lastRequest.key });
 
   const at = sharedClock.nowMs();
-  return resolveGrant(internals, configured, { ...options, at }, { earlier, lastLimits });
+  return resolveGrant(
+    internals,
+    configured,
+    { ...options, at },
+    { earlier, lastLimits, isPlanKnown },
+  );
 }
 
 /** The change that undoes a grant has that grant in `before`. */

@@ -11,7 +11,7 @@ import { shareOfPolicy } from "../../../policy/shares/node-share.ts";
 import { nameOfKey, partsOf } from "../../../ports/parts.ts";
 import type { Command, Operation, Outcome, Part } from "../../../ports/store.ts";
 import type { InMemory } from "../../../stores/memory/memory-store.ts";
-import { isLifted, liftBlock, withoutBlock } from "./lifted-blocks.ts";
+import { isLifted, keepLifted, liftBlock, withoutBlock } from "./lifted-blocks.ts";
 
 export function countsInMemory({ onStoreFailure }: Policy): boolean {
   return hasFallback(onStoreFailure);
@@ -28,8 +28,9 @@ export class FallbackCounts {
 
   /** The part's policy must count in memory. */
   decide(operation: Operation, part: Part): Decision {
-    const localPart = this.#withLocalLimits(part, isLifted(this.#memory, part));
-    const decision = this.#memory[operation](localPart);
+    const hasLiftedBlock = isLifted(this.#memory, part);
+    const decision = this.#memory[operation](this.#withLocalLimits(part, hasLiftedBlock));
+    if (hasLiftedBlock && !decision.allowed) keepLifted(this.#memory, part);
     return this.#toFallbackDecision(part.policy, decision);
   }
 
@@ -39,7 +40,11 @@ export class FallbackCounts {
    */
   run(command: Command, uncountedDecisions: Outcome["decisions"] = []): Outcome {
     const parts = partsOf(command);
+    const lifted = parts.filter((part) => isLifted(this.#memory, part));
     const outcome = this.#memory.run(this.#toLocalCommand(command));
+    if (!outcome.decision.allowed) {
+      for (const part of lifted) keepLifted(this.#memory, part);
+    }
 
     // Memory has answered for a subset of the parts. Put its answers back among the others.
     const decisions: Decision[] = [];

@@ -11,8 +11,8 @@ import type { Part } from "../../../ports/store.ts";
 import type { InMemory } from "../../../stores/memory/memory-store.ts";
 
 /**
- * The mark is stored as the key's `choice`, which normally names the plan of its last charge. The fallback has no other
- * use for that field, and the next charge overwrites it, which removes the mark.
+ * The mark is stored as the key's `choice`, which normally names the plan of its last check. The fallback has no other
+ * use for that field. Each check overwrites it, which removes the mark unless keepLifted() is called.
  */
 const LIFTED = "(lifted)";
 
@@ -28,6 +28,12 @@ export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt
 
   table.unblock(slot);
   table.setChoice(slot, LIFTED);
+}
+
+/** Call it after a denial of a key whose block was lifted. */
+export function keepLifted(memory: InMemory, { policy, key }: Part): void {
+  const location = memory.keys.findAsStored(policy, key);
+  location?.table.setChoice(location.slot, LIFTED);
 }
 
 /** Whether a key under `blockFor` has not been charged since its block was lifted. */

@@ -290,7 +290,7 @@ export class KeyTable {
     this.#setMetadata(slot, { ...this.#metadataAt(slot), blockedUntil: 0, blockUs: 0 });
   }
 
-  /** Stores which limits the key's last charge chose, so that `usage` can find them again. */
+  /** Stores the plan and the grants of the key's last check, so that `usage` can find them again. */
   setChoice(slot: number, choice: string): void {
     const metadata = this.#metadataAt(slot);
     if (choice !== metadata.choice && !this.isShared(slot)) {

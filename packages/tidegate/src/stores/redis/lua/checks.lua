@@ -42,6 +42,7 @@ local function checkOnce(position, cost)
   if isTaken then
     KeyState.take(key, cost)
   end
+  KeyState.recordChoice(key, cost)
   pushShortStates(key, isTaken)
 
   if levelsBefore then

@@ -82,9 +82,12 @@ function KeyState.take(key, cost, permit, unitsByLimit)
     end
   end
   KeyState.chargeInactive(key, cost)
+end
 
-  local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-  if hasTakenUnits and key.metadata ~= key.policy.metadata then
+-- Remembers the plan and the grants of a request, whether or not it is allowed. A peek or a cost of 0 leaves no record.
+function KeyState.recordChoice(key, cost, permit)
+  local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
+  if asksForUnits and key.metadata ~= key.policy.metadata then
     Metadata.storeChoice(key)
   end
 end

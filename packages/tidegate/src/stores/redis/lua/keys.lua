@@ -7,7 +7,7 @@
 --   policy        its policy in this call, see policies.lua
 --   limits        the limits of that policy
 --   states        for each limit, a list of numbers
---   metadata      its block, the plan of its last charge, and the counts of limits that it had before
+--   metadata      its block, the plan of its last check, and the counts of limits that it had before
 --   ledger        its holds, refunds and last reset; nil if it has none
 --   endedLedger   the stored form of a ledger that has ended, which is written back unchanged; optional
 --   value         the stored string; false if the key is missing

@@ -1,6 +1,6 @@
 -- The metadata of a key, which most keys do not have. Twin of algorithms/state/metadata.ts. It has these fields:
 --
---   choice                   the plan, or the list of limits, under which the key was last charged; or ''
+--   choice                   the plan or the list of limits, and the grants, of the key's last check; or ''
 --   blockedUntil, blockUs    the end of its block, and the whole length of that block; or 0
 --   inactive, merged         the counts of limits that the key had earlier (counts.lua), once they are loaded
 --   inactiveText             their stored form. It is decoded only if the limits change
@@ -152,7 +152,7 @@ function Metadata.unblock(key)
   metadata.blockedUntil, metadata.blockUs = 0, 0
 end
 
--- Remembers that a key was charged under the choice of its policy.
+-- Remembers that a key was checked under the choice of its policy.
 function Metadata.storeChoice(key)
   if key.metadata.isShared then
     key.metadata = key.policy.metadata

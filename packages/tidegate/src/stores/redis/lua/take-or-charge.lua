@@ -3,7 +3,6 @@
 local Answers = require('answers')
 local KeyState = require('key-state')
 local Keys = require('keys')
-local Metadata = require('metadata')
 local Reply = require('reply')
 local Take = require('take')
 
@@ -11,9 +10,6 @@ local TakeOrCharge = {}
 
 local function chargePart(part)
   local key = Keys.forChange(part.position)
-  if key.policy.hasCounts then
-    Metadata.storeChoice(key)
-  end
   KeyState.charge(key, part.cost)
 end
 

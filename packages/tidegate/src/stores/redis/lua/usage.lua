@@ -36,9 +36,7 @@ function Usage.run(parts)
   local position = parts[1].position
   local key = Keys.forPeek(position)
 
-  -- If the caller has named no plan, it gets the one under which the key was last charged.
-  local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-  Answers.pushPrefix(key, 0, lastChoice)
+  Answers.pushPrefix(key, 0, key.metadata.choice)
 
   Reply.push(Reply.DONE)
   Answers.pushStates(parts)

@@ -13,6 +13,7 @@ import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { withLimits } from "../../../decisions/create-decision.ts";
 import { buildUsage } from "../../../decisions/usage.ts";
 import { type Crossing, findCrossings, type KeyLevels } from "../../../policy/crossings.ts";
+import { joinChoice } from "../../../policy/stored-choice.ts";
 import type { CountFeed } from "../../../ports/count-feed.ts";
 import type { Command, Outcome, Part, PartUsage } from "../../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome, withCrossings } from "../../build-outcome.ts";
@@ -47,7 +48,7 @@ interface ReplyPrefix {
   readonly blockedUs: number;
   /** The units that reservations hold. */
   readonly held: number;
-  /** The plan under which the key was last charged. */
+  /** The choice of the key's last check. */
   readonly chosen: string;
 }
 
@@ -98,8 +99,9 @@ export function readReplyPrefix(reply: NumberReader): ReplyPrefix {
   if (typeof prefix !== "string") return NO_PREFIX;
 
   reply.position += 1;
-  const [blockedUs, held, chosen] = prefix.slice(1).split(" ");
-  return { blockedUs: Number(blockedUs), held: Number(held), chosen: decodeURIComponent(chosen!) };
+  const [blockedUs, held, ...halves] = prefix.slice(1).split(" ");
+  const [limits = "", grants] = halves.map(decodeURIComponent);
+  return { blockedUs: Number(blockedUs), held: Number(held), chosen: joinChoice(limits, grants) };
 }
 
 /** The common beginning of the answers to all commands that take no units, such as a peek, a give or a reset. */

@@ -1,0 +1,62 @@
+// The record that a store keeps of a key's last check, so that `usage` and `explain` need only the key. It is one
+// string, the `choice` of a Policy:
+//
+//   the plan, or the request's own limits as JSON, or ""     then, if the request has carried grants:
+//   a line feed, and their sums as JSON                      [["month","/month",500,1772323200000]]
+//
+// It has sums instead of the grants themselves, because each check sends it, and equal records share their memory.
+
+import { readIdPair } from "../algorithms/same-limit.ts";
+import type { Grant } from "./grants/grant-options.ts";
+import { type LimitChoice, MAX_ID_LENGTH } from "./request.ts";
+import { isListChoice } from "./request-limits.ts";
+
+/** Units that raise one calendar window until one time. The window has its id, and the id without its name. */
+export type GrantSum = [id: string, unnamedId: string, units: number, endMs: number];
+
+/** Neither the name of a plan nor a list of limits can contain it. */
+const SEPARATOR = "\n";
+
+/** @param grants the sums as JSON, or "" if there are none. */
+export function joinChoice(limits: string, grants = ""): string {
+  return grants === "" ? limits : limits + SEPARATOR + grants;
+}
+
+/** The reverse of joinChoice(). */
+export function splitChoice(choice: string): [limits: string, grants: string] {
+  const [limits = "", grants = ""] = choice.split(SEPARATOR);
+  return [limits, grants];
+}
+
+/** Returns the `plan` or `limits` of the request that has left a record. */
+export function readChosenLimits(choice: string): LimitChoice {
+  const [limits] = splitChoice(choice);
+  if (limits === "") return {};
+  return isListChoice(limits) ? { limits: JSON.parse(limits) } : { plan: limits };
+}
+
+/** Returns grants that raise the limits of a key like those in its record. */
+export function readChosenGrants(
+  choice: string,
+  { policy, key }: Pick<Grant, "policy" | "key">,
+  nowUs: number,
+): Grant[] {
+  const [, json] = splitChoice(choice);
+  const sums: GrantSum[] = json === "" ? [] : JSON.parse(json);
+
+  return sums.map(([limit, unnamedId, units, endMs], index) => {
+    const end = new Date(endMs).toISOString();
+    return {
+      // An operator's grant with the same id would replace this one, but such an id cannot be so long.
+      id: `${index}`.padStart(MAX_ID_LENGTH + 1, "#"),
+      policy,
+      key,
+      units,
+      at: new Date(nowUs / 1_000).toISOString(),
+      periodEnd: end,
+      limit,
+      ids: [[limit, unnamedId]],
+      period: { per: readIdPair([limit, unnamedId]).period, end },
+    };
+  });
+}
