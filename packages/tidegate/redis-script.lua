@@ -994,9 +994,9 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 91 then
+    if n <= 92 then
       if n <= 53 then
         if n <= 34 then
           if n <= 24 then
@@ -1010,7 +1010,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[129](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[130](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1061,9 +1061,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[113](position, cost) -- checkOnce
+                              F[114](position, cost) -- checkOnce
                             end
-                          elseif costs then F[113](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[114](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1076,28 +1076,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[91] -- Settle.run
+                          run = F[92] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[166] -- TakeOrCharge.run
+                          run = F[168] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
                           run = F[66] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[125] -- Give.run
+                          run = F[126] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[148] -- ResetKey.run
+                          run = F[150] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[114] -- blockKey
+                          run = F[115] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[168] -- Usage.run
+                          run = F[170] -- Usage.run
                           break
                         end
-                        run = F[115] -- peekKeys
+                        run = F[116] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1114,9 +1114,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[127](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[128](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[128](levelsBefore, F[127](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[129](levelsBefore, F[128](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1126,7 +1126,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[133](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[134](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1135,7 +1135,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[146](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[148](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1240,14 +1240,14 @@ if nextKey or list and list[commandAt] then
                     key.states, key.metadata = { nil }, NONE
                     for index = 1, #key.limits do
                       local limit = key.limits[index]
-                      key.states[index] = F[76](limit.algorithm.width) -- Numbers.zeros
+                      key.states[index] = F[77](limit.algorithm.width) -- Numbers.zeros
                       if limit.entries and not isPeek then F[65](limit.entries) end -- Entries.delete
                     end
                     return key
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[75](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[76](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1307,7 +1307,7 @@ if nextKey or list and list[commandAt] then
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
                         local mark = units and key.states[index][limit.algorithm.mark] or 0
-                        if details.refunds and limit.isTokenBucket then mark = F[142](details.refunds[index], mark) end -- Refunds.issueMark
+                        if details.refunds and limit.isTokenBucket then mark = F[144](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1377,28 +1377,28 @@ if nextKey or list and list[commandAt] then
                         options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[85](position, ttlUs, request, hash), isReservation, waiter and F[135](waiter), served, tombstoneAt and values[tombstoneAt] and F[93](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[86](position, ttlUs, request, hash), isReservation, waiter and F[137](waiter), served, tombstoneAt and values[tombstoneAt] and F[94](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
                     if options_tombstone == 'cancelled' then
-                      F[99](3, now + 1000) -- pushRetryStatus
-                      F[97](parts) -- Answers.pushPeeks
+                      F[100](3, now + 1000) -- pushRetryStatus
+                      F[98](parts) -- Answers.pushPeeks
                       return
                     elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[101](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[102](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[102](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[103](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[96](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[97](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[136](queue) -- readOldest
+                        local oldest = F[138](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1424,7 +1424,6 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #parts do
                       local part, delay = parts[index], delays and delays[index]
                       local key, answerAt = F[2](part.position), length + 1 -- Keys.forChange
-                      F[73](key, part.cost, key.policy.hasPermits and options_permit) -- KeyState.recordChoice
                       if isAllowed and not (delay and delay.waitUs > 0) then
                         do
                           local cost = part.cost
@@ -1442,10 +1441,11 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[92](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[93](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
+                              if key.policy.hasCounts then F[136](key) end -- Metadata.storeChoice
                             end
                             F[72](key, cost) -- KeyState.chargeInactive
                           else
@@ -1488,7 +1488,8 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[137](options_waiter, index) -- OldestWaiters.isBehind
+                        F[75](key, part.cost, key.policy.hasPermits and options_permit) -- KeyState.recordDenied
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[139](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1501,7 +1502,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[85](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[86](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1517,6 +1518,8 @@ if nextKey or list and list[commandAt] then
                       if unitsByLimit then unitsByLimit[index] = units end
                     end
                     F[72](key, cost) -- KeyState.chargeInactive
+                    local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[136](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1528,7 +1531,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[88](reference.position, head .. encodedParts, ttlUs) -- Records.store
+                  F[89](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1572,7 +1575,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[145](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[147](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -2289,7 +2292,7 @@ if nextKey or list and list[commandAt] then
             F[66] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[84](part.position, permitId) -- Permits.extend
+                holdsPermit[part] = F[85](part.position, permitId) -- Permits.extend
               end
               local outcome = 0
               for _2, part in ipairs(parts) do
@@ -2345,7 +2348,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[90](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[91](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -2439,7 +2442,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[89](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[90](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -2503,7 +2506,7 @@ if nextKey or list and list[commandAt] then
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[131](key) -- readBlockAndInactive
+                offset = F[132](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -2514,7 +2517,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[130](key).choice = choice -- unshare
+              F[131](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -2524,7 +2527,7 @@ if nextKey or list and list[commandAt] then
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
               states, ledgerAt = F[69](policy, value, statesAt) -- readStates
             else
-              states, ledgerAt = F[111](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[112](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
@@ -2543,42 +2546,31 @@ if nextKey or list and list[commandAt] then
               repeat
                 local metadata = key.metadata
                 if units == 0 or not (metadata.inactive or find(metadata.inactiveText, '[tl]b,')) then break end
-                F[155](key.policy) -- Rules.nameLimits
-                local counts, isAnyCharged = F[132](key), false -- Metadata.loadInactive
+                F[157](key.policy) -- Rules.nameLimits
+                local counts, isAnyCharged = F[133](key), false -- Metadata.loadInactive
                 for _2, count in ipairs(counts) do
-                  if F[112](count, key.limits) and F[103](count) then -- isLargerBucket, isInUse
+                  if F[113](count, key.limits) and F[104](count) then -- isLargerBucket, isInUse
                     do
                       local limit = count.limit
                       if units > 0 or limit.isTokenBucket then
                         local level = F[57](limit, count.state) + units -- TokenBucket.levelOf
-                        count.state = F[76](limit.algorithm.width) -- Numbers.zeros
+                        count.state = F[77](limit.algorithm.width) -- Numbers.zeros
                         F[59](limit, count.state, math.max(level, 0)) -- TokenBucket.setLevel
                       end
                     end
                     isAnyCharged = true
                   end
                 end
-                if isAnyCharged then F[123](metadata, F[110](counts, {})) end -- Counts.setInactive, findInactive
+                if isAnyCharged then F[124](metadata, F[111](counts, {})) end -- Counts.setInactive, findInactive
               until true
             end
           end
         end
-      elseif n <= 81 then
-        if n <= 76 then
+      elseif n <= 82 then
+        if n <= 77 then
           if n <= 74 then
             if n <= 73 then
-              F[73] = function(key, cost, permit) -- KeyState.recordChoice
-                local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
-                if asksForUnits and key.metadata ~= key.policy.metadata then
-                  if key.metadata.isShared then
-                    key.metadata = key.policy.metadata
-                  else
-                    key.metadata.choice = key.policy.choice
-                  end
-                end
-              end
-            else
-              F[74] = function(key, units) -- KeyState.charge
+              F[73] = function(key, units) -- KeyState.charge
                 for index, limit in ipairs(key.limits) do
                   local state = key.states[index]
                   limit.algorithm.advance(limit, state)
@@ -2586,13 +2578,30 @@ if nextKey or list and list[commandAt] then
                 end
                 F[72](key, units) -- KeyState.chargeInactive
               end
+            else
+              F[74] = function(key) -- KeyState.unusedFrom
+                local latest, limits = 0, key.policy.limits
+                for index = 1, #limits do
+                  local limit = limits[index]
+                  local instant = limit.algorithm.unusedFrom(limit, key.states[index])
+                  if instant > latest then latest = instant end
+                end
+                return latest
+              end
             end
           elseif n <= 75 then
-            F[75] = function(count) -- Numbers.formatOf
+            F[75] = function(key, cost, permit) -- KeyState.recordDenied
+              local metadata = key.metadata
+              local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
+              if not asksForUnits or metadata.choice == key.policy.choice then return end
+              if math.max(F[74](key), metadata.blockedUntil, metadata.inactiveUntil) > now then F[136](key) end -- KeyState.unusedFrom, Metadata.storeChoice
+            end
+          elseif n <= 76 then
+            F[76] = function(count) -- Numbers.formatOf
               return '<' .. string.rep('d', count)
             end
           else
-            F[76] = function(count) -- Numbers.zeros
+            F[77] = function(count) -- Numbers.zeros
               local numbers = { nil, nil, nil, nil }
               for index = 1, count do
                 numbers[index] = 0
@@ -2600,9 +2609,9 @@ if nextKey or list and list[commandAt] then
               return numbers
             end
           end
-        elseif n <= 78 then
-          if n <= 77 then
-            F[77] = function(key, action, id) -- advanceAndRun
+        elseif n <= 79 then
+          if n <= 78 then
+            F[78] = function(key, action, id) -- advanceAndRun
               local firstUnits, firstEnd = nil, 2 ^ 1024
               for index = 1, #key.limits do
                 local limit, state = key.limits[index], key.states[index]
@@ -2615,9 +2624,9 @@ if nextKey or list and list[commandAt] then
               return firstUnits, firstEnd
             end
           else
-            F[78] = function(key, action, id) -- runOnInactive
+            F[79] = function(key, action, id) -- runOnInactive
               local isHeld = false
-              local inactive = F[132](key) -- Metadata.loadInactive
+              local inactive = F[133](key) -- Metadata.loadInactive
               for _2, count in ipairs(inactive) do
                 if count.limit.kind == 'concurrency' then
                   local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -2627,28 +2636,28 @@ if nextKey or list and list[commandAt] then
               return isHeld
             end
           end
-        elseif n <= 79 then
-          F[79] = function(key, id) -- isHeldAnywhere
-            local isHeld = key.policy.hasPermits and F[77](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
-            if key.metadata.inactiveUntil > now and F[78](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+        elseif n <= 80 then
+          F[80] = function(key, id) -- isHeldAnywhere
+            local isHeld = key.policy.hasPermits and F[78](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+            if key.metadata.inactiveUntil > now and F[79](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
             return isHeld
           end
-        elseif n <= 80 then
-          F[80] = function(limit, state, id) -- releaseFromInactive
+        elseif n <= 81 then
+          F[81] = function(limit, state, id) -- releaseFromInactive
             limit.algorithm.advance(limit, state)
             return F[35](limit, state, id) -- Concurrency.release
           end
         else
-          F[81] = function(key, id) -- releaseEverywhere
-            local wasHeld = key.policy.hasPermits and F[77](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
-            if key.metadata.inactiveUntil > now and F[78](key, F[80], id) then return true end -- runOnInactive, releaseFromInactive
+          F[82] = function(key, id) -- releaseEverywhere
+            local wasHeld = key.policy.hasPermits and F[78](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+            if key.metadata.inactiveUntil > now and F[79](key, F[81], id) then return true end -- runOnInactive, releaseFromInactive
             return wasHeld
           end
         end
-      elseif n <= 86 then
-        if n <= 83 then
-          if n <= 82 then
-            F[82] = function(key) -- advancesWithoutWrites
+      elseif n <= 87 then
+        if n <= 84 then
+          if n <= 83 then
+            F[83] = function(key) -- advancesWithoutWrites
               if not (key.metadata == key.policy.metadata) then return false end
               local limits = key.policy.limits
               for index = 1, #limits do
@@ -2658,23 +2667,23 @@ if nextKey or list and list[commandAt] then
               return true
             end
           else
-            F[83] = function(key, id) -- Permits.find
-              local units, ends = F[77](key, F[34], id) -- advanceAndRun, Concurrency.find
+            F[84] = function(key, id) -- Permits.find
+              local units, ends = F[78](key, F[34], id) -- advanceAndRun, Concurrency.find
               return units and { units = units, ends = ends }
             end
           end
-        elseif n <= 84 then
-          F[84] = function(position, id) -- Permits.extend
-            if not F[79](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-            return F[77](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
-          end
         elseif n <= 85 then
-          F[85] = function(position, ttlUs, request, hash) -- Records.fromArguments
+          F[85] = function(position, id) -- Permits.extend
+            if not F[80](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+            return F[78](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
+          end
+        elseif n <= 86 then
+          F[86] = function(position, ttlUs, request, hash) -- Records.fromArguments
             if not position then return nil end
             return { position = position, ttlUs = ttlUs, request = request, hash = hash }
           end
         else
-          F[86] = function(position) -- Records.read
+          F[87] = function(position) -- Records.read
             local value = values[position]
             if not value then return nil end
             local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
@@ -2686,24 +2695,24 @@ if nextKey or list and list[commandAt] then
             return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
           end
         end
-      elseif n <= 88 then
-        if n <= 87 then
-          F[87] = function(record) -- Records.isRefund
+      elseif n <= 89 then
+        if n <= 88 then
+          F[88] = function(record) -- Records.isRefund
             return string.sub(record.request, 1, 1) == '-'
           end
         else
-          F[88] = function(position, value, ttlUs) -- Records.store
+          F[89] = function(position, value, ttlUs) -- Records.store
             values[position] = value
             call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
           end
         end
-      elseif n <= 89 then
-        F[89] = function(position, status, ends) -- Records.setStatusAndEnd
-          local rest = string.sub(values[position], 10)
-          F[88](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
-        end
       elseif n <= 90 then
-        F[90] = function(parts) -- indexByKeyName
+        F[90] = function(position, status, ends) -- Records.setStatusAndEnd
+          local rest = string.sub(values[position], 10)
+          F[89](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+        end
+      elseif n <= 91 then
+        F[91] = function(parts) -- indexByKeyName
           local byName = {}
           for _2, part in ipairs(parts) do
             byName[KEYS[part.position]] = part
@@ -2711,7 +2720,7 @@ if nextKey or list and list[commandAt] then
           return byName
         end
       else
-        F[91] = function(parts, permitId, tombstone) -- Settle.run
+        F[92] = function(parts, permitId, tombstone) -- Settle.run
           local isDone = false
           for index = 1, #parts do
             local position = parts[index].recordPosition
@@ -2761,7 +2770,7 @@ if nextKey or list and list[commandAt] then
                         part = likely
                         break
                       end
-                      parts.byKeyName = parts.byKeyName or F[90](parts) -- indexByKeyName
+                      parts.byKeyName = parts.byKeyName or F[91](parts) -- indexByKeyName
                       part = parts.byKeyName[keyName]
                     until true
                     if part and isOpen then
@@ -2807,7 +2816,7 @@ if nextKey or list and list[commandAt] then
                         local key = changed[position2] or F[3](position2, false) -- KeyReader.read
                         changed[position2] = key
                         if trueCost > cost then
-                          F[74](key, trueCost - cost) -- KeyState.charge
+                          F[73](key, trueCost - cost) -- KeyState.charge
                           break
                         end
                         local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -2819,7 +2828,7 @@ if nextKey or list and list[commandAt] then
                               local marks2, lacking2
                               repeat
                                 local zeros = string.rep('\000', 512)
-                                local oldCounts = F[116](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                local oldCounts = F[117](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                 if not oldCounts then
                                   marks2, lacking2 = nil
                                   break
@@ -2848,13 +2857,13 @@ if nextKey or list and list[commandAt] then
                                   end
                                   oldMarks, oldLacking = marks3, nil
                                 until true
-                                F[155](policy) -- Rules.nameLimits
-                                local kept = F[164](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                F[157](policy) -- Rules.nameLimits
+                                local kept = F[166](oldCounts, policy.limits) -- SameLimit.keptCounts
                                 local marks3, lacking3 = {}, {}
                                 for index3, limit in ipairs(policy.limits) do
                                   local count2 = kept[index3]
                                   if count2 then
-                                    marks3[index3] = F[138](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                    marks3[index3] = F[140](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                     lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                   else
                                     marks3[index3], lacking3[index3] = 0, cost
@@ -2910,7 +2919,7 @@ if nextKey or list and list[commandAt] then
                                   local limit2, state2 = key.limits[index3], key.states[index3]
                                   local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                   local fullAt = state2[1] > now and state2[1] or now
-                                  local newestMark = refunds and F[141](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                  local newestMark = refunds and F[143](refunds, fullAt) or fullAt -- Refunds.positionOf
                                   local returnsAt
                                   repeat
                                     if mark and refunds then
@@ -2927,7 +2936,7 @@ if nextKey or list and list[commandAt] then
                                   local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                   if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                                     local hasMark = mark and mark ~= 2 ^ 1024
-                                    key.ledger.refunds = key.ledger.refunds or F[145](key, '') -- Refunds.decode
+                                    key.ledger.refunds = key.ledger.refunds or F[147](key, '') -- Refunds.decode
                                     do
                                       local refunds2 = key.ledger.refunds[index3]
                                       local position3 = hasMark and mark or newestMark - givenUs
@@ -2986,8 +2995,8 @@ if nextKey or list and list[commandAt] then
                 isReleased = false
                 break
               end
-              if key.policy.hasPermits and F[82](key) then -- advancesWithoutWrites
-                local isReleased2 = F[77](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+              if key.policy.hasPermits and F[83](key) then -- advancesWithoutWrites
+                local isReleased2 = F[78](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
                 if isReleased2 then
                   do
                     local limits = key.limits
@@ -3000,18 +3009,18 @@ if nextKey or list and list[commandAt] then
                 isReleased = isReleased2
                 break
               end
-              if not F[79](key, permitId) then -- isHeldAnywhere
+              if not F[80](key, permitId) then -- isHeldAnywhere
                 isReleased = false
                 break
               end
-              isReleased = F[81](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+              isReleased = F[82](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
             until true
             isDone = isDone or isReleased
           end
           if tombstone and not isDone then
             for _2, part in ipairs(parts) do
               local position = part.recordPosition
-              if position and not F[86](position) and not F[93](position) then F[88](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+              if position and not F[87](position) and not F[94](position) then F[89](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
             end
           end
           do
@@ -3022,13 +3031,13 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       end
-    elseif n <= 129 then
-      if n <= 110 then
-        if n <= 100 then
-          if n <= 95 then
-            if n <= 93 then
-              if n <= 92 then
-                F[92] = function(limit, state, span, takesDebt) -- chargeSpan
+    elseif n <= 131 then
+      if n <= 111 then
+        if n <= 101 then
+          if n <= 96 then
+            if n <= 94 then
+              if n <= 93 then
+                F[93] = function(limit, state, span, takesDebt) -- chargeSpan
                   if limit.kind == 'bucket' then
                     return F[56](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
                   elseif limit.kind == 'fixed-window' then
@@ -3041,7 +3050,7 @@ if nextKey or list and list[commandAt] then
                   return 0
                 end
               else
-                F[93] = function(position) -- Tombstones.read
+                F[94] = function(position) -- Tombstones.read
                   local value = values[position]
                   local tombstone = value and string.sub(value, 9)
                   if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
@@ -3049,11 +3058,11 @@ if nextKey or list and list[commandAt] then
                   return ends > now and tombstone or nil
                 end
               end
-            elseif n <= 94 then
-              F[94] = function(waiter, index, delay) -- yieldToOlder
+            elseif n <= 95 then
+              F[95] = function(waiter, index, delay) -- yieldToOlder
                 local yieldUs
                 repeat
-                  local oldest = F[136](waiter.queues[index]) -- readOldest
+                  local oldest = F[138](waiter.queues[index]) -- readOldest
                   if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                     yieldUs = 0
                     break
@@ -3065,7 +3074,7 @@ if nextKey or list and list[commandAt] then
                 return { waitUs = yieldUs, waits = delay and delay.waits }
               end
             else
-              F[95] = function(parts, delays) -- longestWait
+              F[96] = function(parts, delays) -- longestWait
                 local longestUs = 0
                 for index, part in ipairs(parts) do
                   if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
@@ -3073,9 +3082,9 @@ if nextKey or list and list[commandAt] then
                 return longestUs
               end
             end
-          elseif n <= 97 then
-            if n <= 96 then
-              F[96] = function(parts, waiter) -- Waits.decide
+          elseif n <= 98 then
+            if n <= 97 then
+              F[97] = function(parts, waiter) -- Waits.decide
                 local delays, hasSharedDenial = nil, false
                 for index = 1, #parts do
                   local part = parts[index]
@@ -3083,7 +3092,7 @@ if nextKey or list and list[commandAt] then
                   local key = changed[position] or F[3](position, false) -- KeyReader.read
                   changed[position] = key
                   local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-                  if waiter and not (delay and delay.waitUs > 0) then delay = F[94](waiter, index, delay) end -- yieldToOlder
+                  if waiter and not (delay and delay.waitUs > 0) then delay = F[95](waiter, index, delay) end -- yieldToOlder
                   if delay then
                     delays = delays or {}
                     delays[index] = delay
@@ -3134,7 +3143,7 @@ if nextKey or list and list[commandAt] then
                             end
                             addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                           until true
-                          local total = addition and F[167](key, addition) -- Tallies.add
+                          local total = addition and F[169](key, addition) -- Tallies.add
                           if addition == nil or total > limit.capacity then isCertain = true end
                         end
                       end
@@ -3148,7 +3157,7 @@ if nextKey or list and list[commandAt] then
                       local delay = delays[index] or { waitUs = 0 }
                       delay.blockedUs = caller.blockedUs
                       if blockUs > 0 and caller.hasCertainExcess then
-                        F[134](key, blockUs) -- Metadata.block
+                        F[135](key, blockUs) -- Metadata.block
                         delay.blockedUs = blockUs
                       end
                       delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -3156,18 +3165,18 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                return F[95](parts, delays), delays -- longestWait
+                return F[96](parts, delays), delays -- longestWait
               end
             else
-              F[97] = function(parts) -- Answers.pushPeeks
+              F[98] = function(parts) -- Answers.pushPeeks
                 for index = 1, #parts do
                   local key = F[21](parts[index].position) -- Keys.forPeek
                   F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
                 end
               end
             end
-          elseif n <= 98 then
-            F[98] = function(key, heldUnits, choice) -- Answers.pushPrefix
+          elseif n <= 99 then
+            F[99] = function(key, heldUnits, choice) -- Answers.pushPrefix
               local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
               if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
                 do
@@ -3177,8 +3186,8 @@ if nextKey or list and list[commandAt] then
                 end
               end
             end
-          elseif n <= 99 then
-            F[99] = function(status, instant, permit) -- pushRetryStatus
+          elseif n <= 100 then
+            F[100] = function(status, instant, permit) -- pushRetryStatus
               length = length + 1
               items[length] = status
               length = length + 1
@@ -3195,13 +3204,13 @@ if nextKey or list and list[commandAt] then
               end
             end
           else
-            F[100] = function(parts, recordedParts, permitId) -- findRecordedPermit
+            F[101] = function(parts, recordedParts, permitId) -- findRecordedPermit
               local first, isLost = nil, false
               for index = 1, math.min(#parts, #recordedParts) do
                 local position = parts[index].position
                 local hadPermit = recordedParts[index].flags % 8 >= 4
                 if hadPermit and byKey[position].hasPermits then
-                  local permit = F[83](F[2](position), permitId) -- Permits.find, Keys.forChange
+                  local permit = F[84](F[2](position), permitId) -- Permits.find, Keys.forChange
                   first = permit and (not first or permit.ends < first.ends) and permit or first
                   isLost = isLost or not permit
                 end
@@ -3209,10 +3218,10 @@ if nextKey or list and list[commandAt] then
               return first, isLost
             end
           end
-        elseif n <= 105 then
-          if n <= 102 then
-            if n <= 101 then
-              F[101] = function(parts, reference, permitId) -- Answers.repeatRecorded
+        elseif n <= 106 then
+          if n <= 103 then
+            if n <= 102 then
+              F[102] = function(parts, reference, permitId) -- Answers.repeatRecorded
                 local record
                 repeat
                   local position = reference.position
@@ -3254,12 +3263,12 @@ if nextKey or list and list[commandAt] then
                   parts2[#parts2 + 1], offset = part, part.nextAt
                 end
                 local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[100](parts, parts2, permitId) end -- findRecordedPermit
+                if permitId then permit, isPermitLost = F[101](parts, parts2, permitId) end -- findRecordedPermit
                 local isRevoked = record.status == 'U' or isPermitLost
                 local isAllowed = not isRevoked and record.status ~= 'D'
                 local hasSameLimits = record.hash == reference.hash
                 if hasSameLimits and not isRevoked then
-                  F[99](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  F[100](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
                     for offset2 = part.answerAt, part.nextAt - 1, 8 do
                       local number = unpackNumbers('<d', part.value, offset2)
@@ -3269,67 +3278,67 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   if isAllowed then
-                    F[99](4, record.answeredAt, permit) -- pushRetryStatus
+                    F[100](4, record.answeredAt, permit) -- pushRetryStatus
                   else
-                    F[99](3, record.ends) -- pushRetryStatus
+                    F[100](3, record.ends) -- pushRetryStatus
                   end
-                  if F[87](record) then -- Records.isRefund
+                  if F[88](record) then -- Records.isRefund
                     F[20](parts) -- Answers.pushStates
                   else
-                    F[97](parts) -- Answers.pushPeeks
+                    F[98](parts) -- Answers.pushPeeks
                   end
                 end
                 return true
               end
             else
-              F[102] = function(parts, permitId) -- Answers.repeatHeld
+              F[103] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[83](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[84](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[99](5, now, first) -- pushRetryStatus
+                F[100](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
             end
-          elseif n <= 103 then
-            F[103] = function(count) -- isInUse
-              return F[118](count) > now -- Counts.endOf
-            end
           elseif n <= 104 then
-            F[104] = function(count, limit) -- overflows
+            F[104] = function(count) -- isInUse
+              return F[119](count) > now -- Counts.endOf
+            end
+          elseif n <= 105 then
+            F[105] = function(count, limit) -- overflows
               return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[58](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
             end
           else
-            F[105] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[157](count.limit, limit) -- SameLimit.hasSameFamily
+            F[106] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[159](count.limit, limit) -- SameLimit.hasSameFamily
             end
           end
-        elseif n <= 107 then
-          if n <= 106 then
-            F[106] = function(count) -- fullnessOf
-              return count.limit.kind == 'bucket' and F[57](count.limit, count.state) or F[119](count) -- TokenBucket.levelOf, Counts.usedOf
+        elseif n <= 108 then
+          if n <= 107 then
+            F[107] = function(count) -- fullnessOf
+              return count.limit.kind == 'bucket' and F[57](count.limit, count.state) or F[120](count) -- TokenBucket.levelOf, Counts.usedOf
             end
           else
-            F[107] = function(counts) -- fullestOf
+            F[108] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[106](counts[index]) > F[106](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
+                if F[107](counts[index]) > F[107](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
               end
               return fullest
             end
           end
-        elseif n <= 108 then
-          F[108] = function(count, limit) -- continueCount
+        elseif n <= 109 then
+          F[109] = function(count, limit) -- continueCount
             local oldLimit, oldState = count.limit, count.state
             if oldLimit.rule == limit.rule then
               return { unpack(oldState) }
             elseif limit.kind == 'calendar-window' then return F[26](limit, oldState) end -- CalendarWindow.move
-            local state = F[76](limit.algorithm.width) -- Numbers.zeros
+            local state = F[77](limit.algorithm.width) -- Numbers.zeros
             if limit.kind == 'bucket' then
               local level = F[57](oldLimit, oldState) - F[58](oldLimit, oldState, limit.capacity) -- TokenBucket.levelOf, TokenBucket.excessOver
               F[59](limit, state, math.max(level, 0)) -- TokenBucket.setLevel
@@ -3363,9 +3372,9 @@ if nextKey or list and list[commandAt] then
             end
             return state
           end
-        elseif n <= 109 then
-          F[109] = function(limit, merged) -- startCount
-            local state, units = F[76](limit.algorithm.width), F[120](merged) -- Numbers.zeros, Counts.mergedUnits
+        elseif n <= 110 then
+          F[110] = function(limit, merged) -- startCount
+            local state, units = F[77](limit.algorithm.width), F[121](merged) -- Numbers.zeros, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
@@ -3373,26 +3382,26 @@ if nextKey or list and list[commandAt] then
             return state
           end
         else
-          F[110] = function(counts, isObsolete) -- findInactive
+          F[111] = function(counts, isObsolete) -- findInactive
             local inactive = {}
             for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[103](count) then inactive[#inactive + 1] = count end -- isInUse
+              if not isObsolete[count] and F[104](count) then inactive[#inactive + 1] = count end -- isInUse
             end
             return inactive
           end
         end
-      elseif n <= 119 then
-        if n <= 114 then
-          if n <= 112 then
-            if n <= 111 then
-              F[111] = function(key, rulesAt) -- ChangedLimits.carryOver
-                local counts, ledgerAt = F[116](key.value, rulesAt, key.name) -- Counts.decode
+      elseif n <= 121 then
+        if n <= 116 then
+          if n <= 113 then
+            if n <= 112 then
+              F[112] = function(key, rulesAt) -- ChangedLimits.carryOver
+                local counts, ledgerAt = F[117](key.value, rulesAt, key.name) -- Counts.decode
                 if not counts or #counts == 0 then return nil end
-                F[155](key.policy) -- Rules.nameLimits
-                local predecessors = F[164](counts, key.limits) -- SameLimit.keptCounts
-                local oldInactive, merged = F[132](key) -- Metadata.loadInactive
+                F[157](key.policy) -- Rules.nameLimits
+                local predecessors = F[166](counts, key.limits) -- SameLimit.keptCounts
+                local oldInactive, merged = F[133](key) -- Metadata.loadInactive
                 for _2, count in ipairs(oldInactive) do
-                  count.presentBucket = F[165](count, key.limits) -- SameLimit.findBucketVersion
+                  count.presentBucket = F[167](count, key.limits) -- SameLimit.findBucketVersion
                   counts[#counts + 1] = count
                 end
                 local states, isObsolete = {}, {}
@@ -3407,8 +3416,8 @@ if nextKey or list and list[commandAt] then
                     end
                     local candidates = {}
                     for _2, count2 in ipairs(counts) do
-                      local belongsToLimit = count2 == predecessor or F[105](count2, limit) or count2.presentBucket == limit -- wasLeftBy
-                      if belongsToLimit and F[103](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                      local belongsToLimit = count2 == predecessor or F[106](count2, limit) or count2.presentBucket == limit -- wasLeftBy
+                      if belongsToLimit and F[104](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                     end
                     local ownCounts, obsoleteByCandidate2 = {}, {}
                     for _2, count2 in ipairs(candidates) do
@@ -3416,9 +3425,9 @@ if nextKey or list and list[commandAt] then
                       obsoleteByCandidate2[count2] = hasSameId
                       if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                     end
-                    local fullestOwn = F[107](ownCounts) -- fullestOf
-                    if fullestOwn and F[104](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                    count, obsoleteByCandidate = F[107](candidates), obsoleteByCandidate2 -- fullestOf
+                    local fullestOwn = F[108](ownCounts) -- fullestOf
+                    if fullestOwn and F[105](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                    count, obsoleteByCandidate = F[108](candidates), obsoleteByCandidate2 -- fullestOf
                   until true
                   for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                     isObsolete[candidate] = isCandidateObsolete
@@ -3457,29 +3466,32 @@ if nextKey or list and list[commandAt] then
                       limit.mayLackExpiry = true
                     until true
                   end
-                  states[index] = count and F[108](count, limit) or F[109](limit, merged) -- continueCount, startCount
+                  states[index] = count and F[109](count, limit) or F[110](limit, merged) -- continueCount, startCount
                 end
-                local inactive = F[110](counts, isObsolete) -- findInactive
-                F[123](key.metadata, inactive) -- Counts.setInactive
+                local inactive = F[111](counts, isObsolete) -- findInactive
+                F[124](key.metadata, inactive) -- Counts.setInactive
                 return states, ledgerAt
               end
             else
-              F[112] = function(count, limits) -- isLargerBucket
-                local present = F[165](count, limits) -- SameLimit.findBucketVersion
+              F[113] = function(count, limits) -- isLargerBucket
+                local present = F[167](count, limits) -- SameLimit.findBucketVersion
                 return present and count.limit.capacity > present.capacity
               end
             end
-          elseif n <= 113 then
-            F[113] = function(position, cost) -- checkOnce
+          elseif n <= 114 then
+            F[114] = function(position, cost) -- checkOnce
               local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
               local watchedParts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = watchedParts and F[127](watchedParts) -- Levels.ofParts
+              local levelsBefore = watchedParts and F[128](watchedParts) -- Levels.ofParts
               local delay = F[5](key, cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
               local heldUnits = not isTaken and key.ledger and F[68](key) or 0 -- Holds.heldUnits
-              F[98](key, heldUnits, '') -- Answers.pushPrefix
-              if isTaken then F[10](key, cost) end -- KeyState.take
-              F[73](key, cost) -- KeyState.recordChoice
+              F[99](key, heldUnits, '') -- Answers.pushPrefix
+              if isTaken then
+                F[10](key, cost) -- KeyState.take
+              else
+                F[75](key, cost) -- KeyState.recordDenied
+              end
               for index, limit in ipairs(key.limits) do
                 local state = key.states[index]
                 local takenBit = isTaken and index == 1 and 1 or 0
@@ -3498,18 +3510,18 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              if levelsBefore then F[128](levelsBefore, F[127](watchedParts)) end -- Levels.push, Levels.ofParts
+              if levelsBefore then F[129](levelsBefore, F[128](watchedParts)) end -- Levels.push, Levels.ofParts
             end
-          else
-            F[114] = function(parts, blockUs) -- blockKey
+          elseif n <= 115 then
+            F[115] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
-                F[134](key, blockUs) -- Metadata.block
+                F[135](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[130](key) -- unshare
+                  local metadata = F[131](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -3517,23 +3529,23 @@ if nextKey or list and list[commandAt] then
               items[length] = 1
               F[20](parts) -- Answers.pushStates
             end
-          end
-        elseif n <= 116 then
-          if n <= 115 then
-            F[115] = function(parts) -- peekKeys
+          else
+            F[116] = function(parts) -- peekKeys
               length = length + 1
               items[length] = 0
-              F[97](parts) -- Answers.pushPeeks
+              F[98](parts) -- Answers.pushPeeks
             end
-          else
-            F[116] = function(text, offset, keyName) -- Counts.decode
+          end
+        elseif n <= 118 then
+          if n <= 117 then
+            F[117] = function(text, offset, keyName) -- Counts.decode
               local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
               if not rules then return nil end
               local counts = {}
               for limitText in string.gmatch(rules, '[^;]+') do
                 local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[153](rule) or F[154](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[151](limit, limitText) end -- setIdentity
+                local limit = F[155](rule) or F[156](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[153](limit, limitText) end -- setIdentity
                 if not limit or #counts == 64 then return nil end
                 local width = limit.algorithm.width
                 local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3544,24 +3556,24 @@ if nextKey or list and list[commandAt] then
               end
               return counts, stateAt
             end
-          end
-        elseif n <= 117 then
-          F[117] = function(counts) -- Counts.encode
-            local texts, states = {}, ''
-            for index, count in ipairs(counts) do
-              texts[index] = count.limit.text
-              states = states .. pack(F[75](#count.state), unpack(count.state)) -- Numbers.formatOf
+          else
+            F[118] = function(counts) -- Counts.encode
+              local texts, states = {}, ''
+              for index, count in ipairs(counts) do
+                texts[index] = count.limit.text
+                states = states .. pack(F[76](#count.state), unpack(count.state)) -- Numbers.formatOf
+              end
+              return table.concat(texts, ';') .. '|' .. states
             end
-            return table.concat(texts, ';') .. '|' .. states
           end
-        elseif n <= 118 then
-          F[118] = function(count) -- Counts.endOf
+        elseif n <= 119 then
+          F[119] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
           end
-        else
-          F[119] = function(count) -- Counts.usedOf
+        elseif n <= 120 then
+          F[120] = function(count) -- Counts.usedOf
             local limit = count.limit
             if not limit.kind or limit.kind == 'concurrency' then
               return 0
@@ -3572,57 +3584,55 @@ if nextKey or list and list[commandAt] then
             limit.algorithm.advance(limit, copy)
             return limit.algorithm.consumed(limit, copy)
           end
+        else
+          F[121] = function(merged) -- Counts.mergedUnits
+            if now >= merged.ends then
+              return 0
+            elseif now <= merged.from then return merged.units end
+            return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
+          end
         end
-      elseif n <= 124 then
-        if n <= 121 then
-          if n <= 120 then
-            F[120] = function(merged) -- Counts.mergedUnits
-              if now >= merged.ends then
-                return 0
-              elseif now <= merged.from then return merged.units end
-              return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
+      elseif n <= 126 then
+        if n <= 123 then
+          if n <= 122 then
+            F[122] = function(merged, count) -- mergeCount
+              local ends = F[119](count) -- Counts.endOf
+              local from = count.limit.kind == 'bucket' and now or ends
+              return { units = math.max(F[121](merged), F[120](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
             end
           else
-            F[121] = function(merged, count) -- mergeCount
-              local ends = F[118](count) -- Counts.endOf
-              local from = count.limit.kind == 'bucket' and now or ends
-              return { units = math.max(F[120](merged), F[119](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+            F[123] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[119](count) -- Counts.endOf
             end
           end
-        elseif n <= 122 then
-          F[122] = function(count) -- mergeRankOf
-            return count.limit.kind == 'concurrency' and 2 ^ 53 or F[118](count) -- Counts.endOf
-          end
-        elseif n <= 123 then
-          F[123] = function(metadata, inactive) -- Counts.setInactive
+        elseif n <= 124 then
+          F[124] = function(metadata, inactive) -- Counts.setInactive
             while #inactive > 16 do
               local nextToMerge = 1
               for index = 2, #inactive do
-                if F[122](inactive[index]) < F[122](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                if F[123](inactive[index]) < F[123](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
               end
               local count = table.remove(inactive, nextToMerge)
-              metadata.merged = F[121](metadata.merged, count) -- mergeCount
+              metadata.merged = F[122](metadata.merged, count) -- mergeCount
             end
             metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
             for _2, count in ipairs(inactive) do
-              metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[118](count)) -- Counts.endOf
+              metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[119](count)) -- Counts.endOf
             end
           end
-        else
-          F[124] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+        elseif n <= 125 then
+          F[125] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
             local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-            local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[85](...) } -- Records.fromArguments
+            local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[86](...) } -- Records.fromArguments
             if hold then
               local periodStart, ttlUs = unpack(hold)
               options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
             end
             return options
           end
-        end
-      elseif n <= 126 then
-        if n <= 125 then
-          F[125] = function(parts, ...) -- Give.run
-            local options = F[124](...) -- readOptions
+        else
+          F[126] = function(parts, ...) -- Give.run
+            local options = F[125](...) -- readOptions
             local record, units = options.record, parts[1].cost
             local isRollback = options.takeRecordPosition ~= false
             if isRollback then
@@ -3653,10 +3663,10 @@ if nextKey or list and list[commandAt] then
                   if missingBytes ~= 0 then partsAt = #value + 1 end
                   record2, record_ends = true, ends
                 until true
-                if record2 then F[89](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                if record2 then F[90](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
               end
             end
-            if record and F[101](parts, record) then return end -- Answers.repeatRecorded
+            if record and F[102](parts, record) then return end -- Answers.repeatRecorded
             local position = parts[1].position
             local key = changed[position] or F[3](position, false) -- KeyReader.read
             changed[position] = key
@@ -3679,7 +3689,7 @@ if nextKey or list and list[commandAt] then
                     local limit2, state2 = key.limits[index], key.states[index]
                     local refunds = key.ledger.refunds and key.ledger.refunds[index]
                     local fullAt = state2[1] > now and state2[1] or now
-                    local newestMark = refunds and F[141](refunds, fullAt) or fullAt -- Refunds.positionOf
+                    local newestMark = refunds and F[143](refunds, fullAt) or fullAt -- Refunds.positionOf
                     local returnsAt
                     repeat
                       if mark and refunds then
@@ -3696,7 +3706,7 @@ if nextKey or list and list[commandAt] then
                     local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                     if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                       local hasMark = mark and mark ~= 2 ^ 1024
-                      key.ledger.refunds = key.ledger.refunds or F[145](key, '') -- Refunds.decode
+                      key.ledger.refunds = key.ledger.refunds or F[147](key, '') -- Refunds.decode
                       do
                         local refunds2 = key.ledger.refunds[index]
                         local position2 = hasMark and mark or newestMark - givenUs
@@ -3773,29 +3783,31 @@ if nextKey or list and list[commandAt] then
               F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
             end
           end
-        else
-          F[126] = function(key, limit, state) -- levelOf
+        end
+      elseif n <= 128 then
+        if n <= 127 then
+          F[127] = function(key, limit, state) -- levelOf
             local since = limit.algorithm.hasPeriods and state[1] or 0
             return math.max(limit.algorithm.consumed(limit, state) - F[68](key, since), 0) -- Holds.heldUnits
           end
-        end
-      elseif n <= 127 then
-        F[127] = function(parts) -- Levels.ofParts
-          local levels = nil
-          for _2, part in ipairs(parts) do
-            if byKey[part.position].hasThresholds then
-              local key = F[21](part.position) -- Keys.forPeek
-              F[5](key, 0) -- KeyState.peek
-              levels = levels or {}
-              for index, limit in ipairs(key.limits) do
-                levels[#levels + 1] = F[126](key, limit, key.states[index]) -- levelOf
+        else
+          F[128] = function(parts) -- Levels.ofParts
+            local levels = nil
+            for _2, part in ipairs(parts) do
+              if byKey[part.position].hasThresholds then
+                local key = F[21](part.position) -- Keys.forPeek
+                F[5](key, 0) -- KeyState.peek
+                levels = levels or {}
+                for index, limit in ipairs(key.limits) do
+                  levels[#levels + 1] = F[127](key, limit, key.states[index]) -- levelOf
+                end
               end
             end
+            return levels
           end
-          return levels
         end
-      elseif n <= 128 then
-        F[128] = function(before, after) -- Levels.push
+      elseif n <= 129 then
+        F[129] = function(before, after) -- Levels.push
           length = length + 1
           items[length] = '!'
           for _2, level in ipairs(before) do
@@ -3807,28 +3819,28 @@ if nextKey or list and list[commandAt] then
             items[length] = level
           end
         end
-      else
-        F[129] = function(choice) -- Metadata.forChoice
+      elseif n <= 130 then
+        F[130] = function(choice) -- Metadata.forChoice
           return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
         end
+      else
+        F[131] = function(key) -- unshare
+          if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
+          return key.metadata
+        end
       end
-    elseif n <= 148 then
-      if n <= 138 then
-        if n <= 133 then
-          if n <= 131 then
-            if n <= 130 then
-              F[130] = function(key) -- unshare
-                if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
-                return key.metadata
-              end
-            else
-              F[131] = function(key) -- readBlockAndInactive
+    elseif n <= 150 then
+      if n <= 140 then
+        if n <= 135 then
+          if n <= 133 then
+            if n <= 132 then
+              F[132] = function(key) -- readBlockAndInactive
                 local value = key.value
                 local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
                 if not head then return nil end
                 local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
                 if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-                local metadata = F[130](key) -- unshare
+                local metadata = F[131](key) -- unshare
                 if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
                 if inactiveUntil > now then
                   metadata.inactiveUntil = inactiveUntil
@@ -3836,21 +3848,21 @@ if nextKey or list and list[commandAt] then
                 end
                 return 33 + textBytes + 1
               end
-            end
-          elseif n <= 132 then
-            F[132] = function(key) -- Metadata.loadInactive
-              local metadata = F[130](key) -- unshare
-              if not metadata.inactive then
-                local text = metadata.inactiveText
-                local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
-                local units, from, ends = unpack(merged)
-                metadata.merged = { units = units, from = from, ends = ends }
-                metadata.inactive = F[116](text, 25, key.name) or {} -- Counts.decode
+            else
+              F[133] = function(key) -- Metadata.loadInactive
+                local metadata = F[131](key) -- unshare
+                if not metadata.inactive then
+                  local text = metadata.inactiveText
+                  local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
+                  local units, from, ends = unpack(merged)
+                  metadata.merged = { units = units, from = from, ends = ends }
+                  metadata.inactive = F[117](text, 25, key.name) or {} -- Counts.decode
+                end
+                return metadata.inactive, metadata.merged
               end
-              return metadata.inactive, metadata.merged
             end
-          else
-            F[133] = function(key) -- Metadata.encodeHeader
+          elseif n <= 134 then
+            F[134] = function(key) -- Metadata.encodeHeader
               local metadata, policy = key.metadata, key.policy
               local header = policy.header
               if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -3863,20 +3875,28 @@ if nextKey or list and list[commandAt] then
                   break
                 end
                 local merged = metadata.merged
-                text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[117](metadata.inactive) -- Counts.encode
+                text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[118](metadata.inactive) -- Counts.encode
               until true
               local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
               return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
             end
-          end
-        elseif n <= 135 then
-          if n <= 134 then
-            F[134] = function(key, blockUs) -- Metadata.block
-              local metadata = F[130](key) -- unshare
+          else
+            F[135] = function(key, blockUs) -- Metadata.block
+              local metadata = F[131](key) -- unshare
               if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
             end
+          end
+        elseif n <= 137 then
+          if n <= 136 then
+            F[136] = function(key) -- Metadata.storeChoice
+              if key.metadata.isShared then
+                key.metadata = key.policy.metadata
+              else
+                key.metadata.choice = key.policy.choice
+              end
+            end
           else
-            F[135] = function(fields) -- OldestWaiters.decodeWaiter
+            F[137] = function(fields) -- OldestWaiters.decodeWaiter
               local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
               local queues = {}
               for index = 4, #fields, 2 do
@@ -3885,8 +3905,8 @@ if nextKey or list and list[commandAt] then
               return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
             end
           end
-        elseif n <= 136 then
-          F[136] = function(queue) -- readOldest
+        elseif n <= 138 then
+          F[138] = function(queue) -- readOldest
             local value = queue.entryPosition and values[queue.entryPosition]
             if not value or #value < 24 then return nil end
             local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -3894,26 +3914,26 @@ if nextKey or list and list[commandAt] then
             if not isCurrent then return nil end
             return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
           end
-        elseif n <= 137 then
-          F[137] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-            local oldest = F[136](waiter.queues[keyIndex]) -- readOldest
+        elseif n <= 139 then
+          F[139] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+            local oldest = F[138](waiter.queues[keyIndex]) -- readOldest
             return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
           end
         else
-          F[138] = function(oldLimit, mark, limit) -- carryMark
-            if not F[158](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+          F[140] = function(oldLimit, mark, limit) -- carryMark
+            if not F[160](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
             local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
             return hasMoved and -mark or mark
           end
         end
-      elseif n <= 143 then
-        if n <= 140 then
-          if n <= 139 then
-            F[139] = function(baseSum) -- createRefunds
+      elseif n <= 145 then
+        if n <= 142 then
+          if n <= 141 then
+            F[141] = function(baseSum) -- createRefunds
               return { baseSum = baseSum, positions = {}, sizes = {} }
             end
           else
-            F[140] = function(refunds) -- totalOf
+            F[142] = function(refunds) -- totalOf
               local total = refunds.baseSum
               for index = 1, #refunds.sizes do
                 total = total + refunds.sizes[index]
@@ -3921,32 +3941,32 @@ if nextKey or list and list[commandAt] then
               return total
             end
           end
-        elseif n <= 141 then
-          F[141] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[140](refunds) -- totalOf
+        elseif n <= 143 then
+          F[143] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[142](refunds) -- totalOf
           end
-        elseif n <= 142 then
-          F[142] = function(refunds, fullAt) -- Refunds.issueMark
-            local position = F[141](refunds, fullAt) -- Refunds.positionOf
+        elseif n <= 144 then
+          F[144] = function(refunds, fullAt) -- Refunds.issueMark
+            local position = F[143](refunds, fullAt) -- Refunds.positionOf
             local lastPosition = refunds.positions[#refunds.positions]
-            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[140](refunds), {}, {} end -- totalOf
+            if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[142](refunds), {}, {} end -- totalOf
             return position
           end
         else
-          F[143] = function(policy) -- rulesIdOf
+          F[145] = function(policy) -- rulesIdOf
             policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.rulesId
           end
         end
-      elseif n <= 145 then
-        if n <= 144 then
-          F[144] = function(numbers) -- splitByLimit
+      elseif n <= 147 then
+        if n <= 146 then
+          F[146] = function(numbers) -- splitByLimit
             local byLimit, at = {}, 1
             while true do
               local baseSum, count = numbers[at], numbers[at + 1]
               if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
               at = at + 2
-              local refunds = F[139](baseSum) -- createRefunds
+              local refunds = F[141](baseSum) -- createRefunds
               for index = 1, count do
                 refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
@@ -3955,37 +3975,37 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[145] = function(key, text) -- Refunds.decode
+          F[147] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[144](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[143](key.policy) then return stored end -- rulesIdOf
+            local stored = F[146](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[145](key.policy) then return stored end -- rulesIdOf
             local limitCount = #key.limits
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[140](refunds)) -- totalOf
+              largest = math.max(largest, F[142](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, limitCount do
-              byLimit[index] = F[139](largest) -- createRefunds
+              byLimit[index] = F[141](largest) -- createRefunds
             end
             return byLimit
           end
         end
-      elseif n <= 146 then
-        F[146] = function(byLimit, policy) -- Refunds.encode
+      elseif n <= 148 then
+        F[148] = function(byLimit, policy) -- Refunds.encode
           local text, hasAny = '', false
           for _2, refunds in ipairs(byLimit) do
             local numbers = { refunds.baseSum, #refunds.positions }
             for index, position in ipairs(refunds.positions) do
               numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
             end
-            text = text .. pack(F[75](#numbers), unpack(numbers)) -- Numbers.formatOf
+            text = text .. pack(F[76](#numbers), unpack(numbers)) -- Numbers.formatOf
             hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
           end
-          return hasAny and F[143](policy) .. text or '' -- rulesIdOf
+          return hasAny and F[145](policy) .. text or '' -- rulesIdOf
         end
-      elseif n <= 147 then
-        F[147] = function(limit, state, clearsPrevious) -- clearLimit
+      elseif n <= 149 then
+        F[149] = function(limit, state, clearsPrevious) -- clearLimit
           if limit.keepsPrevious and not clearsPrevious then
             if now < state[6] then F[22](state) end -- freeEarlier
             if now < state[3] then state[2] = state[5] end
@@ -3998,14 +4018,14 @@ if nextKey or list and list[commandAt] then
           return nil
         end
       else
-        F[148] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+        F[150] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
           if onlyLimit then
             do
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               local limit = key.limits[onlyLimit]
-              F[147](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              F[149](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
               if limit.entries then F[65](limit.entries) end -- Entries.delete
             end
           else
@@ -4023,10 +4043,10 @@ if nextKey or list and list[commandAt] then
               key2.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[132](key2) -- Metadata.loadInactive
-                  local oldInactive = F[132](key) -- Metadata.loadInactive
+                  local inactive = F[133](key2) -- Metadata.loadInactive
+                  local oldInactive = F[133](key) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
-                    local totalUntil = count.limit.keepsPrevious and F[147](count.limit, count.state) -- clearLimit
+                    local totalUntil = count.limit.keepsPrevious and F[149](count.limit, count.state) -- clearLimit
                     if totalUntil then
                       inactive[#inactive + 1] = count
                       key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -4034,7 +4054,7 @@ if nextKey or list and list[commandAt] then
                   end
                   local hasTotal = #inactive > 0
                   for index, limit in ipairs(key.limits) do
-                    local totalUntil = F[147](limit, key.states[index]) -- clearLimit
+                    local totalUntil = F[149](limit, key.states[index]) -- clearLimit
                     hasTotal = hasTotal or totalUntil ~= nil
                   end
                   if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -4048,11 +4068,11 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       end
-    elseif n <= 158 then
-      if n <= 153 then
-        if n <= 150 then
-          if n <= 149 then
-            F[149] = function(durationUs) -- formatDuration
+    elseif n <= 160 then
+      if n <= 155 then
+        if n <= 152 then
+          if n <= 151 then
+            F[151] = function(durationUs) -- formatDuration
               local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
               for _2, unit in ipairs(units) do
                 local name, unitUs = unpack(unit)
@@ -4061,25 +4081,25 @@ if nextKey or list and list[commandAt] then
               return nil
             end
           else
-            F[150] = function(limit) -- impliedId
+            F[152] = function(limit) -- impliedId
               if limit.kind == 'calendar-window' then
                 return F[25](limit.rule) -- CalendarWindow.impliedId
               elseif limit.kind == 'bucket' then
                 return '/1s'
               elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[149](limit.windowUs) or limit.rule) -- formatDuration
+              return '/' .. (limit.windowUs and F[151](limit.windowUs) or limit.rule) -- formatDuration
             end
           end
-        elseif n <= 151 then
-          F[151] = function(limit, text) -- setIdentity
+        elseif n <= 153 then
+          F[153] = function(limit, text) -- setIdentity
             limit.text = text
             limit.needsSameId = string.sub(text, 1, 1) == '~'
             limit.countId = limit.needsSameId and string.sub(text, 2) or text
             limit.rule = string.match(limit.countId, '[^=]*$')
-            limit.id = string.match(limit.countId, '^(.*)=') or F[150](limit) -- impliedId
+            limit.id = string.match(limit.countId, '^(.*)=') or F[152](limit) -- impliedId
           end
-        elseif n <= 152 then
-          F[152] = function(rule, pattern) -- numbersIn
+        elseif n <= 154 then
+          F[154] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -4088,10 +4108,10 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         else
-          F[153] = function(rule) -- createKnownLimit
+          F[155] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[152]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[154]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
@@ -4099,25 +4119,25 @@ if nextKey or list and list[commandAt] then
             return limit
           end
         end
-      elseif n <= 155 then
-        if n <= 154 then
-          F[154] = function(rule) -- createUnknownLimit
+      elseif n <= 157 then
+        if n <= 156 then
+          F[156] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
         else
-          F[155] = function(policy) -- Rules.nameLimits
+          F[157] = function(policy) -- Rules.nameLimits
             if policy.limits[1].rule then return end
             local nextText = string.gmatch(policy.rules, '[^;]+')
             for _2, limit in ipairs(policy.limits) do
-              F[151](limit, nextText()) -- setIdentity
+              F[153](limit, nextText()) -- setIdentity
             end
           end
         end
-      elseif n <= 156 then
-        F[156] = function(limit) -- familyOf
+      elseif n <= 158 then
+        F[158] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -4125,23 +4145,23 @@ if nextKey or list and list[commandAt] then
           elseif limit.kind == 'calendar-window' then return F[25](limit.rule) end -- CalendarWindow.impliedId
           return limit.rule
         end
-      elseif n <= 157 then
-        F[157] = function(first, second) -- SameLimit.hasSameFamily
-          return F[156](first) == F[156](second) -- familyOf, familyOf
+      elseif n <= 159 then
+        F[159] = function(first, second) -- SameLimit.hasSameFamily
+          return F[158](first) == F[158](second) -- familyOf, familyOf
         end
       else
-        F[158] = function(first, second) -- SameLimit.hasSamePace
-          return F[157](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+        F[160] = function(first, second) -- SameLimit.hasSamePace
+          return F[159](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
         end
       end
-    elseif n <= 163 then
-      if n <= 160 then
-        if n <= 159 then
-          F[159] = function(limit) -- hasName
+    elseif n <= 165 then
+      if n <= 162 then
+        if n <= 161 then
+          F[161] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         else
-          F[160] = function(oldCounts, limits) -- countUses
+          F[162] = function(oldCounts, limits) -- countUses
             local all, byId, byUnit = {}, {}, { permits = 0, units = 0 }
             local addUse = function(limit)
               all[#all + 1] = limit
@@ -4157,53 +4177,53 @@ if nextKey or list and list[commandAt] then
             return { limits = all, byId = byId, byUnit = byUnit }
           end
         end
-      elseif n <= 161 then
-        F[161] = function(new, uses) -- areAloneInPace
+      elseif n <= 163 then
+        F[163] = function(new, uses) -- areAloneInPace
           local changed2 = 0
           for _2, limit in ipairs(uses.limits) do
-            if not (uses.byId[limit.id] > 1) and F[158](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
+            if not (uses.byId[limit.id] > 1) and F[160](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
           end
           return changed2 == 2
         end
-      elseif n <= 162 then
-        F[162] = function(old, new, uses) -- isSameLimit
+      elseif n <= 164 then
+        F[164] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[159](old) and F[159](new) then return F[158](old, new) and F[161](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
-          local onlyNameDiffers = (F[159](old) or F[159](new)) and F[158](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[161](old) and F[161](new) then return F[160](old, new) and F[163](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
+          local onlyNameDiffers = (F[161](old) or F[161](new)) and F[160](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       else
-        F[163] = function(oldCounts, limit, uses) -- findSameCount
+        F[165] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[162](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[164](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       end
-    elseif n <= 165 then
-      if n <= 164 then
-        F[164] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[160](oldCounts, limits) -- countUses
+    elseif n <= 167 then
+      if n <= 166 then
+        F[166] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[162](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[163](oldCounts, limit, uses) -- findSameCount
-            if count and F[157](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[165](oldCounts, limit, uses) -- findSameCount
+            if count and F[159](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       else
-        F[165] = function(count, limits) -- SameLimit.findBucketVersion
-          local kept = count.limit.kind == 'bucket' and F[164]({ count }, limits) or {} -- SameLimit.keptCounts
+        F[167] = function(count, limits) -- SameLimit.findBucketVersion
+          local kept = count.limit.kind == 'bucket' and F[166]({ count }, limits) or {} -- SameLimit.keptCounts
           for index, limit in ipairs(limits) do
             if kept[index] then return limit end
           end
           return nil
         end
       end
-    elseif n <= 166 then
-      F[166] = function(parts) -- TakeOrCharge.run
+    elseif n <= 168 then
+      F[168] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -4214,7 +4234,8 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              F[74](key, part.cost) -- KeyState.charge
+              if key.policy.hasCounts then F[136](key) end -- Metadata.storeChoice
+              F[73](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -4225,11 +4246,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[97](parts) -- Answers.pushPeeks
+          F[98](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 167 then
-      F[167] = function(key, addition) -- Tallies.add
+    elseif n <= 169 then
+      F[169] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4247,10 +4268,10 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[168] = function(parts) -- Usage.run
+      F[170] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
-        F[98](key, 0, key.metadata.choice) -- Answers.pushPrefix
+        F[99](key, 0, key.metadata.choice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
@@ -4301,5 +4322,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script e38352b18952531c14b465c97b30e46e8bdf668e and "user_script:12", see line 12.
+-- If an error of Redis names the script da8203e118517171dcd38e4031c7d3c252a344ae and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

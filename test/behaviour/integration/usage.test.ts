@@ -53,8 +53,10 @@ inEveryWorld("usage", (world) => {
 
     const { limits: _, ...peeked } = await limiter.peek(key);
     assert.partialDeepStrictEqual(peeked, { allowed: false, limit: 10 });
-    assert.deepEqual(peeked, await limiter.check(key));
     assert.deepEqual(await countsOf(limiter), { used: 20, held: 0, remaining: 980 });
+    assert.deepEqual(peeked, await limiter.check(key));
+    assert.deepEqual(await countsOf(limiter), { used: 20, held: 0, remaining: 0 });
+    await limiter.check({ ...key, plan: "pro" });
 
     await passPeriodEnd(world, limiter, { offsetMs: 1 });
     assert.equal((await limiter.usage(key)).plan, undefined);

@@ -39,8 +39,8 @@ export function take(
       recordChoice(target, { isSure: true, holdsPermits });
       const charges = chargeLimits(model, target, { holdsPermits });
       taken.push({ ...target, charges, refundsBefore: target.key.refunds });
-    } else if (targets.length > 1) {
-      // In a Cluster, a part of a denied list may have been charged and given back.
+    } else {
+      // A denial is recorded only if it reaches the store, and the key has a count.
       recordChoice(target, { isSure: false, holdsPermits });
     }
   }

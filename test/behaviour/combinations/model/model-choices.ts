@@ -1,10 +1,10 @@
-// A request may choose a plan, or bring its own limits. A key remembers the choice of its last charge in each unit,
+// A request may choose a plan, or bring its own limits. A key remembers the choice of its last check in each unit,
 // and `usage` and `explain` answer under that choice. The model cannot always tell which it is, so it keeps candidates.
 
 import type { Request } from "../draw-history.ts";
 import { choiceOf, costIn, type Model, NO_CHOICE, type Target } from "./model.ts";
 
-/** Records the choice of a charge. Unless the charge is sure, the earlier choices stay possible. */
+/** Records the choice of a check. Unless its record is sure, the earlier choices stay possible. */
 export function recordChoice(
   target: Target,
   { isSure, holdsPermits }: { isSure: boolean; holdsPermits: boolean },

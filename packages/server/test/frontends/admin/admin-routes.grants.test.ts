@@ -85,8 +85,8 @@ test("a grant ends with the period of the key's last check, so a later plan does
 
   const { after } = await grant({ units: 5 });
 
-  assert.equal(after.periodEnd, after.period.end);
-  assert.equal(after.period.per, "day");
+  assert.ok(after !== null && "period" in after);
+  assert.deepEqual(after.period, { per: "day", end: after.periodEnd });
   assert.equal((await admin.explain({ policy: "paid", key: "a" })).limits[0]!.granted, 5);
 });
 

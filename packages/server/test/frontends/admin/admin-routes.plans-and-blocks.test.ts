@@ -226,5 +226,9 @@ test("a limit of 0 is no block: explain denies only a request that has a cost in
 
   assert.match((await node.explain(asked)).summary, /^Allowed/);
   const { summary } = await node.explain({ ...asked, cost: "1" });
-  assert.equal(summary, 'Denied: the limit "images" has 0 of 0 left. Retrying will not help.');
+  assert.equal(
+    summary,
+    'Denied: the limit "images" has 0 of 0 left. Retrying will not help. ' +
+      "Its plan is not on record, so this assumes that its requests name none.",
+  );
 });

@@ -83,7 +83,7 @@ export class KeySteps {
     });
   }
 
-  /** Charges the whole cost of a denied request as a debt. Its take may have removed the key, with its choice. */
+  /** Charges the whole cost of a denied request as a debt. Like any take, it stores which limits the request chose. */
   chargeDenied(part: Part, now: number): void {
     const location = this.#findOrAdd(part, now);
     if (!hasOnlyPermits(part.policy)) location.table.setChoice(location.slot, part.policy.choice);

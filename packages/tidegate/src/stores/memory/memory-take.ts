@@ -158,12 +158,13 @@ function applyVerdict(
   const { now } = answer.state;
   if (command.waiter !== undefined) updateWaiter(steps, command.waiter, answer, verdict);
 
-  // A denial is recorded too: it is often the first check of a key on a smaller plan.
-  const { table, slot } = answer.location;
-  if (changesCounts(command, part)) table.setChoice(slot, part.policy.choice);
-
   const isTaken = verdict === "allowed" && wait === 0;
-  if (isTaken) takePart(steps, command, answer, now);
+  if (isTaken) {
+    takePart(steps, command, answer, now);
+  } else if (changesCounts(command, part)) {
+    // A denial is often the first check of a key on a smaller plan.
+    answer.location.table.setDeniedChoice(answer.location.slot, part.policy.choice, now);
+  }
   answer.held = steps.ledgers.heldFor(part, wait, now);
   updateSlot(answer, isTaken && changesCounts(command, part));
 }
@@ -200,6 +201,7 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   }
 
   steps.reportCharge(policy, key, cost);
+  if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice);
   answer.receipt = spans
     ? takeSpansFrom(policy.limits, state, { cost, spans }, refunds)
     : takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);

@@ -298,6 +298,12 @@ export class KeyTable {
     }
   }
 
+  /** Like setChoice(), after a denial. An unused key gets no record, because a store need not keep such a key. */
+  setDeniedChoice(slot: number, choice: string, now: number): void {
+    const isNew = choice !== this.#metadataAt(slot).choice;
+    if (isNew && this.resetAfter(slot, now) > 0) this.setChoice(slot, choice);
+  }
+
   /** Call it with the units that a key has taken, or below 0 with those that it has given back. */
   chargeInactive(slot: number, units: number, now: number): void {
     const metadata = this.#extras.metadata?.[slot];

@@ -41,8 +41,9 @@ local function checkOnce(position, cost)
 
   if isTaken then
     KeyState.take(key, cost)
+  else
+    KeyState.recordDenied(key, cost)
   end
-  KeyState.recordChoice(key, cost)
   pushShortStates(key, isTaken)
 
   if levelsBefore then

@@ -3,6 +3,7 @@
 -- keys.lua describes the table of a key, and algorithms.lua the operations on one limit. A soft limit counts like any
 -- other, but never denies.
 
+local Call = require('call')
 local ChangedLimits = require('changed-limits')
 local Metadata = require('metadata')
 local TokenBucket = require('token-bucket/arithmetic')
@@ -82,12 +83,9 @@ function KeyState.take(key, cost, permit, unitsByLimit)
     end
   end
   KeyState.chargeInactive(key, cost)
-end
 
--- Remembers the plan and the grants of a request, whether or not it is allowed. A peek or a cost of 0 leaves no record.
-function KeyState.recordChoice(key, cost, permit)
-  local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
-  if asksForUnits and key.metadata ~= key.policy.metadata then
+  local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
+  if hasTakenUnits and key.metadata ~= key.policy.metadata then
     Metadata.storeChoice(key)
   end
 end
@@ -113,6 +111,20 @@ function KeyState.unusedFrom(key)
     end
   end
   return latest
+end
+
+-- Remembers the plan and the grants of a denied request, which is often the first one on a smaller plan. An unused key
+-- gets no record, because a store need not keep such a key.
+function KeyState.recordDenied(key, cost, permit)
+  local metadata = key.metadata
+  local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
+  if not asksForUnits or metadata.choice == key.policy.choice then
+    return
+  end
+
+  if math.max(KeyState.unusedFrom(key), metadata.blockedUntil, metadata.inactiveUntil) > Call.now then
+    Metadata.storeChoice(key)
+  end
 end
 
 return KeyState

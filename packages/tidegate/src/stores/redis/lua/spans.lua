@@ -8,6 +8,7 @@
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local FixedWindow = require('fixed-window/arithmetic')
+local Metadata = require('metadata')
 local SlidingLog = require('sliding-log/arithmetic')
 local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
@@ -42,6 +43,10 @@ function Spans.charge(key, listsByLimit, unitsByLimit)
       charged = charged + chargeSpan(limit, state, span, list[1])
     end
     unitsByLimit[index] = charged
+  end
+
+  if key.policy.hasCounts then
+    Metadata.storeChoice(key)
   end
 end
 

@@ -3,6 +3,7 @@
 local Answers = require('answers')
 local KeyState = require('key-state')
 local Keys = require('keys')
+local Metadata = require('metadata')
 local Reply = require('reply')
 local Take = require('take')
 
@@ -10,6 +11,9 @@ local TakeOrCharge = {}
 
 local function chargePart(part)
   local key = Keys.forChange(part.position)
+  if key.policy.hasCounts then
+    Metadata.storeChoice(key)
+  end
   KeyState.charge(key, part.cost)
 end
 

@@ -147,11 +147,11 @@ function Take.run(parts, ...)
   for index = 1, #parts do
     local part, delay = parts[index], delays and delays[index]
     local key, answerAt = Keys.forChange(part.position), Reply.length + 1
-    KeyState.recordChoice(key, part.cost, key.policy.hasPermits and options.permit)
 
     if isAllowed and not KeyState.denies(delay) then
       takePart(key, part.cost, delay, options, options.served and options.served[index])
     else
+      KeyState.recordDenied(key, part.cost, key.policy.hasPermits and options.permit)
       local waitsForHeldUnits = pushDenial(key, index, delay, waiter)
       hasHeldUnits = hasHeldUnits or waitsForHeldUnits
     end

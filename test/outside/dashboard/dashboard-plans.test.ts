@@ -1,0 +1,68 @@
+// The page of a key shows the plan and the grants of the key's last check. Two processes of an application send the
+// checks, and are restarted between the steps, so the page can have its numbers only from Redis.
+
+import assert from "node:assert/strict";
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import type { CheckRequest, Decision, Grant } from "tidegate";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startDashboard } from "tidegate-test-support/tidegate-process";
+import { type TestContext, test } from "vitest";
+import { openDashboard, see, visit } from "./dashboard-browser.ts";
+
+const APPLICATION = `${import.meta.dirname}/plans-application.ts`;
+
+async function startProcess(t: TestContext, url: string) {
+  const child = fork(APPLICATION, [url], { execArgv: ["--conditions=@tidegate/source"] });
+  t.onTestFinished(() => void child.kill());
+  await once(child, "message");
+
+  async function ask<Answer>(message: object): Promise<Answer> {
+    child.send(message);
+    return (await once(child, "message"))[0];
+  }
+  return {
+    check: (request: CheckRequest) => ask<Decision>({ request }),
+    topUp: (request: CheckRequest, units: number) => ask<Grant>({ request, units }),
+    async stop() {
+      child.disconnect();
+      await once(child, "exit");
+    },
+  };
+}
+
+test("the page of a key has the plan, the top-up and all used units of its last check", async (t) => {
+  const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  const node = await startDashboard(`store: ${redis.url}\n`, []);
+  t.onTestFinished(() => node.stop());
+  const page = await openDashboard(t, node);
+
+  const startBoth = () => Promise.all([startProcess(t, redis.url), startProcess(t, redis.url)]);
+  let [first, second] = await startBoth();
+  async function restart() {
+    await Promise.all([first.stop(), second.stop()]);
+    [first, second] = await startBoth();
+  }
+  async function expectPage(key: string, ...texts: (string | RegExp)[]) {
+    await visit(page, `key?policy=api&key=${key}`);
+    for (const text of texts) await see(page, text);
+  }
+
+  const ada = { key: "ada", plan: "small" };
+  const grants = [await first.topUp(ada, 500)];
+  assert.equal((await second.check({ ...ada, grants, cost: 120 })).allowed, true);
+  await first.check({ key: "bob", plan: "pro", cost: 65 });
+  await second.check({ key: "eve", plan: "pro", cost: 12 });
+  await expectPage("bob", "65 of 100 used", "plan pro");
+
+  await restart();
+  await expectPage("ada", "120 of 520 used", /and 500 granted/, /^Allowed/);
+
+  assert.equal((await second.check({ key: "bob", plan: "small" })).allowed, false);
+  assert.equal((await first.check({ key: "eve" })).allowed, false);
+  await restart();
+  await expectPage("bob", "65 of 20 used", "plan small", /^Denied/);
+  await expectPage("eve", "12 of 5 used");
+  await expectPage("new", "0 of 5 used", "assuming no plan");
+});
