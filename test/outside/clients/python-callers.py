@@ -29,32 +29,36 @@ URL = os.environ["URL"]
 
 
 # Each function builds an application with an outer and an inner limit, and returns a function that sends it a request.
-def build_fastapi(outer, inner, peer):
+def build_fastapi(outer, inner, peer, response_headers=None):
     client = AsyncClient(URL, timeout=20)
     app = fastapi.FastAPI()
     app.add_middleware(asgi.RateLimitMiddleware, client=client, **outer)
-    app.get("/", dependencies=[fastapi.Depends(fastapi_limit(client, **inner))])(lambda: "tide")
+
+    def view():
+        return fastapi.Response("tide", headers=response_headers) if response_headers else "tide"
+
+    app.get("/", dependencies=[fastapi.Depends(fastapi_limit(client, **inner))])(view)
     return lambda headers: TestClient(app, client=(peer, 1)).get("/", headers=headers)
 
 
-def build_flask(outer, inner, peer):
+def build_flask(outer, inner, peer, response_headers=None):
     client = Client(URL, timeout=20)
     app = flask.Flask(__name__)
     app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=client, **outer)
     limit_requests(app, client, **inner)
-    app.get("/")(lambda: "tide")
+    app.get("/")(lambda: ("tide", response_headers or {}))
     return lambda headers: app.test_client().get("/", headers=headers, environ_base={"REMOTE_ADDR": peer})
 
 
-def build_django(outer, inner, peer):
+def build_django(outer, inner, peer, response_headers=None):
     client = Client(URL, timeout=20)
-    view = django_limit(client, **outer)(django_limit(client, **inner)(lambda _: HttpResponse("tide")))
+    inner_view = django_limit(client, **inner)(lambda _: HttpResponse("tide", headers=response_headers))
+    view = django_limit(client, **outer)(inner_view)
     return lambda headers: view(RequestFactory().get("/", headers=headers, REMOTE_ADDR=peer))
 
 
 FRAMEWORKS = build_fastapi, build_flask, build_django
 PEERS = (f"10.1.0.{number}" for number in range(1, 255))
-PRO_PLAN = {"policy": "api", "plan": lambda _: "pro"}
 SKIPPED = {"policy": "api", "skip": lambda _: True}
 
 
@@ -102,17 +106,33 @@ class Callers(unittest.TestCase):
 
                     self.assertEqual((statuses[0], statuses[-1]), (200, 429))
 
-    def test_a_request_that_counts_twice_causes_one_warning(self):
-        for inner, warning_count in (
-            # The inner limit has the same policy and key as the outer one.
-            (PRO_PLAN, 1),
-            # It has another key, costs nothing, has another policy, or is skipped.
-            (PRO_PLAN | {"key": lambda _: uuid4()}, 0),
-            (PRO_PLAN | {"cost": 0}, 0),
-            ({"policy": "llm"}, 0),
-            (SKIPPED, 0),
-        ):
-            self.assert_warnings('"api" counted one request twice', warning_count, PRO_PLAN, inner)
+    def test_a_limit_that_is_mounted_twice_counts_once(self):
+        for build in FRAMEWORKS:
+            with self.subTest(build.__name__):
+                send = build({"policy": "api"}, {"policy": "api"}, next(PEERS))
+
+                responses = [send({}) for _ in range(4)]
+
+                self.assertEqual([response.status_code for response in responses], [200, 200, 200, 429])
+                self.assertRegex(responses[0].headers["RateLimit"], r'^"api";r=2;t=\d+$')
+
+    def test_an_inner_limit_with_another_cost_counts_too(self):
+        for build in FRAMEWORKS:
+            with self.subTest(build.__name__):
+                send = build({"policy": "api"}, {"policy": "api", "cost": 2}, next(PEERS))
+
+                self.assertEqual([send({}).status_code for _ in range(2)], [200, 429])
+
+    def test_a_response_for_shared_caches_does_not_show_the_quota(self):
+        for build in FRAMEWORKS:
+            for directives, is_shared in ("s-maxage=60", True), ("private, max-age=60", False), ("max-age=0", False):
+                with self.subTest(build.__name__, directives=directives):
+                    send = build({"policy": "api"}, {"policy": "llm"}, next(PEERS), {"Cache-Control": directives})
+
+                    headers = send({}).headers
+
+                    self.assertEqual("RateLimit" in headers, not is_shared)
+                    self.assertEqual(headers["Cache-Control"], directives)
 
     def test_an_empty_key_is_the_address_and_a_uuid_is_its_text(self):
         client = Client(URL, timeout=20)

@@ -13,9 +13,10 @@ from ._client import Client
 from ._middleware.allowed_request import AllowedRequest
 from ._middleware.denial import build_denial
 from ._middleware.django_response import settle_after_response
-from ._middleware.guard import Guard, validate_client
+from ._middleware.guard import Environ, Guard, validate_client
 from ._middleware.options import Options, find_async_options
 from ._middleware.origin import Origin
+from ._middleware.shared_caches import headers_to_add
 from ._requests import Json
 from ._results import Decision
 
@@ -57,7 +58,7 @@ def _limit_sync(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callable
         if call is None:
             return view(request, *args, **kwargs)
 
-        decision = guard.decide(call)
+        decision = guard.decide(call, _environ_of(request))
         _expose_decision(request, decision)
         if not decision.allowed:
             return _denial_response(request, decision)
@@ -81,7 +82,7 @@ def _limit_async(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callabl
         if call is None:
             return await view(request, *args, **kwargs)
 
-        decision = await guard.decide_async(call)
+        decision = await guard.decide_async(call, _environ_of(request))
         _expose_decision(request, decision)
         if not decision.allowed:
             return _denial_response(request, decision)
@@ -90,6 +91,9 @@ def _limit_async(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callabl
         try:
             await asyncio.sleep(decision.delay)
             return _finish_response(allowed, request, await view(request, *args, **kwargs))
+        except asyncio.CancelledError:
+            await _settle_after_thread(allowed)
+            raise
         except BaseException:
             allowed.settle_later()
             raise
@@ -97,10 +101,24 @@ def _limit_async(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callabl
     return limited
 
 
+async def _settle_after_thread(allowed: AllowedRequest) -> None:
+    """If the client disconnects, Django cancels the middleware, but a sync view runs on and must keep its permit."""
+    try:
+        if allowed.needs_settlement:
+            # All sync code of a request shares one thread, so this call waits for the view.
+            await sync_to_async(lambda: None)()
+    finally:
+        allowed.settle_later()
+
+
 def _build_call(guard: Guard[HttpRequest], request: HttpRequest) -> Json | None:
+    return guard.build_call(request, Origin.from_environ(request.META))
+
+
+def _environ_of(request: HttpRequest) -> Environ:
     # Under ASGI, a middleware around Django has the scope, and not META.
-    environ = getattr(request, "scope", request.META)
-    return guard.build_call(request, Origin.from_environ(request.META), environ)
+    environ: Environ = getattr(request, "scope", request.META)
+    return environ
 
 
 def _expose_decision(request: HttpRequest, decision: Decision) -> None:
@@ -115,7 +133,7 @@ def _denial_response(request: HttpRequest, decision: Decision) -> HttpResponse:
 
 def _finish_response(allowed: AllowedRequest, request: HttpRequest, response: HttpResponse) -> HttpResponse:
     """Add the rate-limit headers, and leave the settlement to the end of the response."""
-    for name, value in allowed.decision.headers.items():
+    for name, value in headers_to_add(allowed.decision, response.items()).items():
         response[name] = f"{response[name]}, {value}" if name in response else value
     settle_after_response(allowed, _unwrap(request), response)
     return response

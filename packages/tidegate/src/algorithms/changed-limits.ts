@@ -17,8 +17,7 @@ import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { findBucketVersion, hasSameFamily, hasSameId, keptCounts } from "./compare-limits.ts";
 import { type CompiledLimit, isBucket, raise } from "./dispatch.ts";
 import { mergedUnitsAt, withInactive } from "./inactive-counts.ts";
-import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
-import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
+import { chargeSpans, spansOf } from "./spans.ts";
 import { freshState } from "./state/key-state.ts";
 import {
   advanceMetadata,
@@ -157,10 +156,8 @@ function continueCount(count: LimitCount, limit: CompiledLimit, state: State): v
     // The excess does not depend on the time of the conversion, so the bucket refills even if it is only peeked at.
     const level = levelOf(old, oldState) - excessOver(old, oldState, limit.limit);
     setLevel(limit, state, Math.max(level, 0));
-  } else if (limit.algorithm === "sliding-window") {
-    fillSlidingWindow(limit, state, entriesOf(oldState));
-  } else if (limit.algorithm === "sliding-log") {
-    fillSlidingLog(limit, state, newestWindow(oldState));
+  } else if (limit.algorithm === "sliding-window" || limit.algorithm === "sliding-log") {
+    chargeSpans(limit, state, spansOf(old, oldState));
   } else if (limit.algorithm === "calendar-window") {
     moveInto(state, count);
     moveCalendarWindow(limit, state);

@@ -1,6 +1,7 @@
 // Connects the shared logic of the middlewares to Fastify, for "tidegate/fastify" and "tidegate/nest".
 
-import type { FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyReply, FastifyRequest, RouteHandlerMethod } from "fastify";
+import { getOrCreate } from "../platform/collections.ts";
 import {
   clientKey,
   defaultKey,
@@ -9,15 +10,22 @@ import {
   originBehindAnyProxy,
 } from "./core/client-key.ts";
 import type { Framework } from "./core/framework.ts";
+import type { HandlerState } from "./core/handler-state.ts";
+import { keepFromSharedCaches } from "./core/node-caching.ts";
 import { fingerprintOf, watchExchange } from "./core/node-exchange.ts";
+import { endAfterCall, watchNodeHandler } from "./core/node-handler.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
 
 export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, FastifyReply> = {
   extraOptions: HEADER_OPTIONS,
   clientIp,
-  exchange: (request, reply) => watchExchange(request.raw, reply.raw),
+  exchange: (request, reply) => ({
+    ...watchExchange(request.raw, reply.raw),
+    watchHandler: () => watchHandler(request, reply),
+  }),
   publish(request, reply, decision, headers) {
     request.rateLimit = decision;
+    keepFromSharedCaches(reply.raw, headers);
 
     const { RateLimit: quota, "RateLimit-Policy": policies } = headers;
     const hasOtherFields =
@@ -31,6 +39,28 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   },
   fingerprint: (request) => fingerprintOf(request.raw),
 };
+
+/** If the client has left, Fastify drops a streamed payload without ending the response. So watch `send` too. */
+function watchHandler(request: FastifyRequest, reply: FastifyReply): HandlerState {
+  const handler = watchNodeHandler(request.raw, reply.raw);
+  endAfterCall(handler, reply, "send");
+  getOrCreate(watchedHandlers, reply, () => []).push(handler);
+  return handler;
+}
+
+const watchedHandlers = new WeakMap<FastifyReply, HandlerState[]>();
+
+/** If the client has left, Fastify does not even call `send` for an async handler that returns nothing. */
+export function withWatchedPromise(routeHandler: RouteHandlerMethod): RouteHandlerMethod {
+  return function (request, reply) {
+    const result = routeHandler.call(this, request, reply);
+    for (const handler of watchedHandlers.get(reply) ?? []) {
+      const end = () => handler.end();
+      if (result instanceof Promise) result.then(end, end);
+    }
+    return result;
+  };
+}
 
 const EXAMPLE = 'Fastify({ trustProxy: "10.0.0.0/8" })';
 

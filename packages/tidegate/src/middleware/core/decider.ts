@@ -9,7 +9,12 @@ import { type QueueHints, SHORT_QUEUE } from "../../policy/hints.ts";
 import { reportOnce } from "../../runtime/misuse.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type Charge, createChargeOrDefaultPlan, requestsOf } from "./charge.ts";
+import {
+  type Charge,
+  createChargeOrDefaultPlan,
+  requestsOf,
+  withoutUnusedUnits,
+} from "./charge.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Framework } from "./framework.ts";
 import type { GuardResult } from "./guard-result.ts";
@@ -19,7 +24,7 @@ import { wantsRefund } from "./options/refund-when.ts";
 import { reserveUntilOver } from "./reserve-until-over.ts";
 import { combineDescriptions, combineHeaders } from "./response/combined-headers.ts";
 import { formatHeaders } from "./response/middleware-headers.ts";
-import { addCheck, type Visit, visitOf } from "./visit.ts";
+import { addCheck, isAlreadyPaid, type Visit, visitOf } from "./visit.ts";
 
 /**
  * After a check that took this long, a request whose client has left is dropped. After a quicker one it proceeds:
@@ -51,9 +56,14 @@ export class Decider<Request extends object, Response> {
   async decide(
     request: Request,
     response: Response,
-    charges: readonly Charge[],
+    allCharges: readonly Charge[],
   ): Promise<GuardResult> {
     const framework = this.#framework;
+
+    const visit = visitOf(request)!;
+    const unpaid = allCharges.filter((charge) => !isAlreadyPaid(visit, this.#limiter, charge));
+    if (unpaid.length === 0) return "proceed";
+    const charges = unpaid.length < allCharges.length ? unpaid.map(withoutUnusedUnits) : unpaid;
 
     const askedAtUs = this.#clock.steady();
     const decision = await this.#checkOrReserve(request, response, charges);
@@ -82,6 +92,8 @@ export class Decider<Request extends object, Response> {
     charge: Charge,
     visit: Visit,
   ): GuardResult | Promise<GuardResult> {
+    if (isAlreadyPaid(visit, this.#limiter, charge)) return "proceed";
+
     const decision = charge.needsReservation ? undefined : this.#limiter.checkNow(charge.request);
     if (decision === undefined) return this.decide(request, response, [charge]);
     return this.#publish(request, response, visit, [charge], decision);
@@ -140,7 +152,7 @@ export class Decider<Request extends object, Response> {
     decision: Decision,
   ): GuardResult {
     const headers = formatHeaders(this.#settings, describeAll(charges, decision), decision);
-    addCheck(visit, { limiter: this.#limiter, charges, decision, headers }, this.#settings.warn);
+    addCheck(visit, { limiter: this.#limiter, charges, decision, headers });
     this.#framework.publish?.(request, response, decision, combineHeaders(visit.checks));
     if (decision.allowed) return "proceed";
 

@@ -6,6 +6,7 @@
 local Call = require('call')
 local ChangedLimits = require('changed-limits')
 local Metadata = require('metadata')
+local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
 
 local KeyState = {}
@@ -98,6 +99,12 @@ function KeyState.charge(key, units)
     limit.algorithm.charge(limit, state, unitsToTake(limit, state, units))
   end
   KeyState.chargeInactive(key, units)
+end
+
+-- Returns the numbers that the client gets for the advanced state of one limit.
+function KeyState.summarize(key, index)
+  local limit, state = key.limits[index], key.states[index]
+  return limit.hasSpans and { SlidingWindow.summarize(limit, state) } or state
 end
 
 -- Returns the instant from which all limits of a key are as if never used, or any past one.
