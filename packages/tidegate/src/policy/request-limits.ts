@@ -10,6 +10,7 @@ import { optionError } from "../options/options.ts";
 import { memoize } from "../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { readLimits } from "./named-limits.ts";
+import { isListChoice } from "./stored-choice.ts";
 
 /** How many lists that requests have brought are cached for one policy. Each takes a few kilobytes. */
 const MAX_CACHED_LISTS = 1_000;
@@ -77,11 +78,6 @@ function encodeChoice(limits: readonly Limit[]): string {
   // If a limit is invalid, its own error is more helpful.
   compileLimits(limits);
   throw optionError("limits", `at most ${MAX_LIST_LENGTH} ASCII characters as JSON`, limits);
-}
-
-/** Whether a choice is a list that a request has brought. The name of a plan cannot begin with a bracket. */
-export function isListChoice(choice: string): boolean {
-  return choice.startsWith("[");
 }
 
 /** Returns limits as JSON. They have not been checked yet, so the result is "" for a value that has no JSON. */

@@ -9,7 +9,6 @@
 import { readIdPair } from "../algorithms/same-limit.ts";
 import type { Grant } from "./grants/grant-options.ts";
 import { type LimitChoice, MAX_ID_LENGTH } from "./request.ts";
-import { isListChoice } from "./request-limits.ts";
 
 /** Units that raise one calendar window until one time. The window has its id, and the id without its name. */
 export type GrantSum = [id: string, unnamedId: string, units: number, endMs: number];
@@ -26,6 +25,11 @@ export function joinChoice(limits: string, grants = ""): string {
 export function splitChoice(choice: string): [limits: string, grants: string] {
   const [limits = "", grants = ""] = choice.split(SEPARATOR);
   return [limits, grants];
+}
+
+/** Whether a choice is a list that a request has brought. The name of a plan cannot begin with a bracket. */
+export function isListChoice(choice: string): boolean {
+  return choice.startsWith("[");
 }
 
 /** Returns the `plan` or `limits` of the request that has left a record. */

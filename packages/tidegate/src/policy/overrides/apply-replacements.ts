@@ -11,7 +11,7 @@ import { optionError } from "../../options/options.ts";
 import type { FieldName } from "../../options/problem.ts";
 import { createLimitSet, type LimitSet } from "../limit-set.ts";
 import { type NamedLimits, readLimits } from "../named-limits.ts";
-import { isListChoice } from "../request-limits.ts";
+import { isListChoice } from "../stored-choice.ts";
 import { placeReplacement, type Replacement } from "./replaced-limits.ts";
 
 /** The limits of an override that replaces single limits. */
