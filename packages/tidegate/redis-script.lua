@@ -4181,7 +4181,8 @@ if nextKey or list and list[commandAt] then
           if n <= 144 then
             F[144] = function(count, limits) -- isLargerBucket
               local present = F[199](count, limits) -- SameLimit.findBucketVersion
-              return present and count.limit.capacity > present.capacity
+              if not present or count.limit.capacity < present.capacity then return false end
+              return count.limit.capacity > present.capacity or not F[192](count.limit, present) -- SameLimit.hasSamePace
             end
           elseif n <= 145 then
             F[145] = function(position, cost) -- checkOnce
@@ -5047,5 +5048,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 4b6069cacc9a726929bae2a069cc6d6c6b9aba9e and "user_script:12", see line 12.
+-- If an error of Redis names the script 774c6f01102702904cc84f564b7f57dcd73aa579 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.
