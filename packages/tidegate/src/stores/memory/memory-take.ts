@@ -159,7 +159,12 @@ function applyVerdict(
   if (command.waiter !== undefined) updateWaiter(steps, command.waiter, answer, verdict);
 
   const isTaken = verdict === "allowed" && wait === 0;
-  if (isTaken) takePart(steps, command, answer, now);
+  if (isTaken) {
+    takePart(steps, command, answer, now);
+  } else if (changesCounts(command, part)) {
+    // A denial is often the first check of a key on a smaller plan.
+    answer.location.table.setDeniedChoice(answer.location.slot, part.policy.choice, now);
+  }
   answer.held = steps.ledgers.heldFor(part, wait, now);
   updateSlot(answer, isTaken && changesCounts(command, part));
 }

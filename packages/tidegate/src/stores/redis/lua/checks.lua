@@ -44,6 +44,8 @@ local function checkOnce(position, cost)
 
   if isTaken then
     KeyState.take(key, cost)
+  else
+    KeyState.recordDenied(key, cost)
   end
   pushShortStates(key, isTaken, delay and delay.waits)
 

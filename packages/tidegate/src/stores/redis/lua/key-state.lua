@@ -3,6 +3,7 @@
 -- keys.lua describes the table of a key, and algorithms.lua the operations on one limit. A soft limit counts like any
 -- other, but never denies.
 
+local Call = require('call')
 local ChangedLimits = require('changed-limits')
 local Metadata = require('metadata')
 local SlidingWindow = require('sliding-window/arithmetic')
@@ -117,6 +118,20 @@ function KeyState.unusedFrom(key)
     end
   end
   return latest
+end
+
+-- Remembers the plan and the grants of a denied request, which is often the first one on a smaller plan. An unused key
+-- gets no record, because a store need not keep such a key.
+function KeyState.recordDenied(key, cost, permit)
+  local metadata = key.metadata
+  local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
+  if not asksForUnits or metadata.choice == key.policy.choice then
+    return
+  end
+
+  if math.max(KeyState.unusedFrom(key), metadata.blockedUntil, metadata.inactiveUntil) > Call.now then
+    Metadata.storeChoice(key)
+  end
 end
 
 return KeyState

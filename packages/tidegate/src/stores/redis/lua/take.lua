@@ -151,6 +151,7 @@ function Take.run(parts, ...)
     if isAllowed and not KeyState.denies(delay) then
       takePart(key, part.cost, delay, options, options.served and options.served[index])
     else
+      KeyState.recordDenied(key, part.cost, key.policy.hasPermits and options.permit)
       local waitsForHeldUnits = pushDenial(key, index, delay, waiter)
       hasHeldUnits = hasHeldUnits or waitsForHeldUnits
     end
