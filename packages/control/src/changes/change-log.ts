@@ -120,8 +120,8 @@ export class ChangeLog {
     hashKeyOf(change, this.#hashers?.get(change.policy));
     this.#changes.push(change);
     this.#byId.set(change.id, change);
-    if (replaces !== undefined) this.#replacedAt.set(replaces, at);
-    this.#latest.offer(change);
+    if (replaces !== undefined) this.#replace(replaces, at);
+    this.#offer(change);
 
     this.#digest = (this.#digest + weightOf(change)) % DIGEST_RANGE;
     this.#bytes += sizeOf(change);
@@ -145,7 +145,7 @@ export class ChangeLog {
     for (const change of affected) this.#latest.delete(change);
     for (const change of affected) {
       hashKeyOf(change, hashers?.get(change.policy));
-      this.#latest.offer(change);
+      this.#offer(change);
     }
     return affected;
   }
@@ -168,7 +168,7 @@ export class ChangeLog {
 
     // An earlier change may be the last of its target again.
     for (const change of kept) {
-      this.#latest.offer(change);
+      this.#offer(change);
       yield;
     }
     return droppedLatest;
@@ -195,6 +195,17 @@ export class ChangeLog {
 
     const position = start + entries.length;
     return { ...this.head(), entries, position, isLast: position === length };
+  }
+
+  /** The replaced change may seem to have another target: its key may be a credential that this node does not hash. */
+  #replace(id: string, at: string): void {
+    this.#replacedAt.set(id, at);
+    const replaced = this.#byId.get(id);
+    if (replaced !== undefined) this.#latest.delete(replaced);
+  }
+
+  #offer(change: Change): void {
+    if (!this.isReplaced(change)) this.#latest.offer(change);
   }
 
   /** Removes a change from the totals and the indexes. */

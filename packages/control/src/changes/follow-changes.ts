@@ -46,7 +46,11 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
   let isStopped = false;
   async function applyChanges(added: readonly Change[], dropped: readonly Change[]): Promise<void> {
     if (isStopped) return;
-    const affected = [...added, ...dropped];
+    const affected = [
+      ...added,
+      ...dropped,
+      ...added.flatMap((change) => replacedUnderOtherKey(log, change)),
+    ];
     reportUnknown(problems, added);
     applyGrants({ entries, log }, affected);
     await policies.apply(affected);
@@ -72,6 +76,12 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
       await Promise.all([policies.stop(), sharedLog.stop()]);
     },
   };
+}
+
+/** A change that names a key by its hash may replace one with the credential. This node may not hash that. */
+function replacedUnderOtherKey(log: ChangeLog, { key, replaces }: Change): Change[] {
+  const replaced = replaces === undefined ? undefined : log.find(replaces);
+  return replaced === undefined || replaced.key === key ? [] : [replaced];
 }
 
 /** The log keeps a change of a newer version, and passes it on. The problem lasts until the node is upgraded. */

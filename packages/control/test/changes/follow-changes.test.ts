@@ -5,6 +5,8 @@ import { createLimiter, tokenBucket } from "tidegate";
 import { dashboardHandleOf } from "tidegate/internal";
 import { type TestContext, test } from "vitest";
 import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
+import { atOnce } from "../../src/base/slices.ts";
+import { ChangeLog } from "../../src/changes/change-log.ts";
 import { followChanges } from "../../src/changes/follow-changes.ts";
 import { singleNode } from "../../src/cluster/cluster.ts";
 import { SharedClock } from "../../src/cluster/shared-clock.ts";
@@ -17,6 +19,7 @@ import {
   type Replica,
   unblock,
 } from "./replicas.ts";
+import { atMinute, planChange } from "./support.ts";
 
 const clusterAround = (replica: Replica) =>
   singleNode({ name: "", replica, report: async () => "" });
@@ -73,3 +76,39 @@ test("an override ends when a sync drops its change", async (t) => {
   await node.catchUp();
   assert.deepEqual([await node.allows("k"), await node.allows("r")], [false, true]);
 });
+
+test("a node without the hasher applies the removal of a block that names the key by its hash", async (t) => {
+  const primary = createReplica();
+  primary.follow(clusterAround(primary));
+  const ofKey = (key: string) => (key === "p" ? "hash of p" : key);
+  primary.log.setHashers(new Map([["api", { id: "", ofKey, ofOverride: ofKey } as never]]));
+  const early = await startNode(t, primary);
+
+  await primary.update(block("p"));
+  await early.catchUp();
+  assert.equal(await early.allows("p"), false);
+
+  await primary.update(unblock(["hash of p"]));
+  const late = await startNode(t, primary);
+  await Promise.all([early.catchUp(), late.catchUp()]);
+  assert.deepEqual([await early.allows("p"), await late.allows("p")], [true, true]);
+});
+
+for (const order of ["in order", "in reverse"]) {
+  test(`a compaction drops a block with its removal under another key, if they arrive ${order}`, () => {
+    const plain = {
+      ...planChange("p", "", 1),
+      kind: "override",
+      after: { blocked: true },
+    } as const;
+    const removal = { ...plain, id: "2", key: "hash of p", at: atMinute(2), replaces: plain.id };
+    const changes = [plain, { ...removal, isSet: false, after: null }];
+    const log = new ChangeLog("");
+    for (const change of order === "in order" ? changes : changes.toReversed()) log.add(change);
+    assert.equal(log.latest(plain), undefined);
+
+    atOnce(log.drop((change) => log.obsoleteAtMs(change) <= Date.parse(atMinute(2))));
+
+    assert.deepEqual(log.changes, []);
+  });
+}
