@@ -161,6 +161,29 @@ test("a pattern matches the credential itself, and its kind also matches the has
   assert.equal((await node.explain({ policy: "api", key: HASH })).plan, "trial");
 });
 
+describe("of two patterns, the one with more characters as it was written wins", () => {
+  const CASES: [key: string, winner: string, loser: string][] = [
+    ["acme|/admin/export|192.0.2.1", "*|/admin/export|192.0.2.1", "acme|*"],
+    [`${SECRET}|/admin/export|me`, `${SECRET}|*`, "*|/admin/export|me"],
+    ["acme|/a|globex", "*|globex", "acme|*"],
+    ["acme|/a|zeta", "acme|*", "*|zeta"],
+    ["acme|/a|me", "acme|/a|me", "acme|/a|me*"],
+    [`acme|/${"a".repeat(300)}|me`, `acme|/${"a".repeat(300)}|me`, "acme|*"],
+  ];
+
+  test.for(CASES)("%#", async ([key, winner, loser], context) => {
+    const parts = ["header:X-Api-Key", "path", "header:X-Session"];
+    const overrides = [
+      { key: winner, blocked: true },
+      { key: loser, unlimited: true },
+    ];
+    const forwardAuth = { api: { policy: "api", key: parts } };
+    const node = await serve(context, { forwardAuth }, { overrides });
+
+    assert.equal((await node.check(key)).limitName, "blocked");
+  });
+});
+
 // A policy without a proxy stores keys as version 0.1 did. A reload then adds the proxies.
 describe("data under the plain key", () => {
   async function serveBeforeHashing(context: TestContext, sections = {}, policy = {}, ports = {}) {

@@ -8,6 +8,7 @@ import { hash } from "node:crypto";
 import { isIP } from "node:net";
 import { countedKey } from "tidegate/internal/options";
 import type { KeyHasher } from "tidegate-control";
+import { createKeyAlias } from "./hashed-overrides.ts";
 
 /**
  * The parts of the keys that one endpoint or rule builds:
@@ -82,10 +83,10 @@ export function createKeyHasher(allLayouts: readonly KeyLayout[]): KeyHasher | u
     id: JSON.stringify(layouts),
     ofKey,
     ofOverride: (key) => (key.includes("*") ? layouts.reduce(hashInPattern, key) : ofKey(key)),
-    alias: {
-      of: hashParts,
-      isNamedBy: (pattern) => pattern.includes(HASH_MARK) || HASHED_LONG_KEY.test(pattern),
-    },
+    alias: createKeyAlias(
+      hashParts,
+      (pattern) => pattern.includes(HASH_MARK) || HASHED_LONG_KEY.test(pattern),
+    ),
   };
 }
 

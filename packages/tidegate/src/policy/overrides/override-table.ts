@@ -20,12 +20,12 @@ import { type CompileOverride, OverrideEffects } from "./override-effects.ts";
 /** dropSomeEnded() sweeps this many keys. A call of set() adds at most one, so ended overrides cannot pile up. */
 const KEYS_PER_SWEEP = 2;
 
-/** A second spelling of each key, by which an override can name it. The service hashes credentials in this way. */
-export interface KeyAlias {
-  of(key: string): string;
-  /** Whether the key or pattern of an override has the second spelling. Such an override wins over the others. */
-  isNamedBy(pattern: string): boolean;
-}
+/** Like `patterns.find`, but an override may also name the key by a second spelling, such as a credential's hash. */
+export type KeyAlias = (
+  patterns: KeyPatterns<TableEntry>,
+  key: string,
+  accepts?: (entry: TableEntry) => boolean,
+) => TableEntry | undefined;
 
 export class OverrideTable {
   /** Number of keys and patterns. Every check reads it, so it is a field for speed. Only this class writes it. */
@@ -102,11 +102,7 @@ export class OverrideTable {
 
   #match(key: string, accepts?: (entry: TableEntry) => boolean): TableEntry | undefined {
     const { alias } = this;
-    if (alias === undefined) return this.#patterns.find(key, accepts);
-
-    const acceptsAlias = (entry: TableEntry) =>
-      alias.isNamedBy(entry.options.key) && (accepts?.(entry) ?? true);
-    return this.#patterns.find(alias.of(key), acceptsAlias) ?? this.#patterns.find(key, accepts);
+    return alias ? alias(this.#patterns, key, accepts) : this.#patterns.find(key, accepts);
   }
 
   // Lookups for editing, by the key or pattern as it was set. Only "vip-*" gets the override of "vip-*".
