@@ -3,8 +3,14 @@
 import assert from "node:assert/strict";
 import { manualClock } from "tidegate";
 import { AS_ADMIN } from "tidegate-test-support/admin-token";
+import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import {
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
 import { describe, type TestContext, test } from "vitest";
 import { createConfiguration } from "../src/configuration.ts";
 import { hashCredential } from "../src/frontends/credential-keys.ts";
@@ -259,5 +265,98 @@ describe("data under the plain key", () => {
     await node.service.reload({ configuration } as never);
     assert.equal((await node.check(SECRET, 0)).remaining, 1_000);
     assert.ok((await node.check(HASH, 0)).remaining < 1_000);
+  });
+});
+
+describe("several nodes", { skip: withoutRedis }, () => {
+  const POLICY = { timeout: "1s" };
+
+  async function openRedis(context: TestContext): Promise<RedisServer> {
+    const redis = await startRedis();
+    context.onTestFinished(() => redis.stop());
+    return redis;
+  }
+
+  /** Counts 4 units for each key under its plain name. */
+  async function countPlainly(context: TestContext, store: string, keys = [SECRET]) {
+    const former = await serve(context, { store }, POLICY);
+    for (const key of keys) await former.check(key, 4);
+    return former;
+  }
+
+  /** Returns a function that returns all commands that Redis has received since. */
+  async function monitor(context: TestContext, { client }: RedisServer) {
+    const commands: string[] = [];
+    const connection = await client.monitor();
+    context.onTestFinished(() => connection.disconnect());
+    connection.on("monitor", (_, args: string[]) => commands.push(args.join(" ")));
+    return async () => {
+      await client.echo("the end");
+      await eventually(() => assert.ok(commands.includes("echo the end")));
+      return commands.join("\n");
+    };
+  }
+
+  test("the hash reaches a plain count on a node that has never seen the credential", async (context) => {
+    const { url: store } = await openRedis(context);
+    await countPlainly(context, store);
+    const busy = await serve(context, { ...PROXIES, store }, POLICY);
+    const other = await serve(context, { ...PROXIES, store }, POLICY);
+    assert.equal(await busy.visit(), 5);
+
+    assert.equal((await other.explain({ policy: "api", key: HASH })).limits[0]!.remaining, 5);
+    assert.equal((await other.check(HASH)).remaining, 4);
+    await other.post("reset", { key: HASH });
+    assert.equal(await busy.visit(), 9);
+  });
+
+  test("the plain keys of all servers of a Cluster are found, with any characters", async (context) => {
+    const cluster = await startRedisCluster();
+    context.onTestFinished(() => cluster.stop());
+    const keys = Array.from({ length: 12 }, (_, index) => `a}%25:{é${index}`);
+    await countPlainly(context, cluster.url, keys);
+
+    const node = await serve(context, { ...PROXIES, store: cluster.url }, POLICY);
+
+    for (const key of keys) assert.equal((await node.check(hashCredential(key))).remaining, 5);
+  });
+
+  test("Redis receives no credential that it does not have already", async (context) => {
+    const redis = await openRedis(context);
+    await countPlainly(context, redis.url, ["an-older-key"]);
+    const readCommands = await monitor(context, redis);
+
+    const node = await serve(context, { ...PROXIES, store: redis.url }, POLICY);
+    assert.deepEqual([await node.visit(), await node.visit("an-older-key")], [9, 5]);
+
+    const commands = await readCommands();
+    assert.ok(commands.includes(HASH));
+    assert.ok(!commands.includes(RANDOM_PART));
+  });
+
+  test("a plain key that an older node adds later is found too", async (context) => {
+    const { url: store } = await openRedis(context);
+    const node = await serve(context, { ...PROXIES, store }, POLICY);
+
+    await countPlainly(context, store);
+
+    const explain = () => node.explain({ policy: "api", key: HASH });
+    await eventually(async () => assert.equal((await explain()).limits[0]!.remaining, 6));
+  });
+
+  test("without SCAN, counts come along, and a reset or unblock by hash reaches them", async (context) => {
+    const { url: store, client } = await openRedis(context);
+    await client.call("ACL", "SETUSER", "default", "-scan");
+    const former = await countPlainly(context, store);
+    const busy = await serve(context, { ...PROXIES, store }, POLICY);
+    const other = await serve(context, { ...PROXIES, store }, POLICY);
+    assert.equal(await busy.visit(), 5);
+    const block = { policy: "api", key: SECRET, duration: "1h" };
+    await former.http("POST", "/v1/block", block, { headers: AS_ADMIN });
+
+    await other.post("unblock", { key: HASH });
+    await eventually(async () => assert.equal(await busy.visit(), 4));
+    await other.post("reset", { key: HASH });
+    await eventually(async () => assert.equal((await busy.check(SECRET, 0)).remaining, 10));
   });
 });

@@ -1,13 +1,16 @@
 // Chooses the key under which a request with a credential is counted. Normally that is its hash. But version 0.1 stored
 // the credential itself, and so does a policy until a frontend counts it by one. Such a "plain" key is continued until
 // its counts and its block have run out. So an upgrade renews no quota, and old and new nodes share those counts.
+//
+// In Redis, only the plain keys that a scan has found are read. In memory, or if the scan has failed, every one is.
 
-import type { KeyRequest, Limiter } from "tidegate";
+import { type KeyRequest, type Limiter, TidegateError } from "tidegate";
 import { countedKey, ownCopy } from "tidegate/internal/options";
 import { type CounterReading, contextOf, readStoredKey } from "tidegate/internal/service";
 import type { LivePolicies } from "tidegate-control";
 import { toMs } from "tidegate-control/base";
 import { RecentMap } from "../base/recent-map.ts";
+import type { PlainKeyScan } from "./plain-key-scan.ts";
 
 /** A plain key is read again at this interval. Once its counts end within one interval, that end is final. */
 const PLAIN_INTERVAL_MS = 60_000;
@@ -37,8 +40,12 @@ export class PlainKeys {
   readonly #defaultPolicy: string;
   readonly #reads = new Map<string, Promise<void>>();
   readonly #choices = new RecentMap<Choice>(MAX_CHOICES);
+  readonly #scan: PlainKeyScan;
+  /** Whether the store has failed the last read. A request then waits for none, so that it has only its own timeout. */
+  #isStoreFailing = false;
 
-  constructor(limiter: Limiter, policies: LivePolicies, defaultPolicy = "") {
+  constructor(limiter: Limiter, policies: LivePolicies, scan: PlainKeyScan, defaultPolicy = "") {
+    this.#scan = scan;
     this.#defaultPolicy = defaultPolicy;
     this.#limiter = limiter;
     this.#policies = policies;
@@ -51,9 +58,15 @@ export class PlainKeys {
 
     const hashed = hasher.ofKey(key);
     const choice = this.#choices.get(idOf(policy, hashed));
-    const isContinued = choice?.plain !== undefined && this.#nowMs() < choice.plainUntilMs;
+    if (choice === undefined) return this.#scan.find(policy, hashed) ?? hashed;
+
+    const isContinued = choice.plain !== undefined && this.#nowMs() < choice.plainUntilMs;
     return isContinued ? choice.plain : hashed;
   };
+
+  /** Whether this node continues a plain key that another node may not find by its hash. */
+  readonly mayBeOnlyKnownHere = (policy: string, key: string): boolean =>
+    !this.#scan.covers(policy) && this.choose(policy, key) !== this.#policies.hashKey(policy, key);
 
   /** Whether the policy of a request hashes credentials. A request without a key is left for the limiter to reject. */
   readonly mayHash = ({ policy, key }: KeyRequest): boolean =>
@@ -74,12 +87,20 @@ export class PlainKeys {
    * @returns undefined if that is known already.
    */
   prepare(requests: readonly KeyRequest[], limiter = this.#limiter): Promise<unknown> | undefined {
-    if (!requests.some(this.isDue)) return undefined;
+    const due = requests.find(this.isDue);
+    if (due === undefined) return undefined;
 
+    const scanning = this.#scan.awaitFirst(this.#nameOf(due.policy));
+    const readAll = () => this.#readAll(requests, limiter);
+    return scanning ? scanning.then(readAll) : readAll();
+  }
+
+  #readAll(requests: readonly KeyRequest[], limiter: Limiter): Promise<unknown> | undefined {
     const lookups = requests.flatMap((request) => this.#findLookup(request) ?? []);
-    return Promise.all(
-      lookups.map((lookup) => this.#reads.get(lookup.id) ?? this.#startRead(limiter, lookup)),
+    const reads = lookups.map(
+      (lookup) => this.#reads.get(lookup.id) ?? this.#startRead(limiter, lookup),
     );
+    return this.#isStoreFailing ? undefined : Promise.all(reads);
   }
 
   #findLookup(request: KeyRequest): Lookup | undefined {
@@ -91,15 +112,21 @@ export class PlainKeys {
     const choice = this.#choices.get(id);
     if (choice !== undefined && this.#nowMs() < choice.readAgainAtMs) return undefined;
 
-    const plain = choice?.plain ?? countedKey(request.key);
-    return plain === hashed ? undefined : { id, policy, plain, hashed };
+    const unscanned = this.#scan.covers(policy) ? undefined : countedKey(request.key);
+    const plain = choice?.plain ?? this.#scan.find(policy, hashed) ?? unscanned;
+    return plain === undefined || plain === hashed ? undefined : { id, policy, plain, hashed };
   }
 
-  /** If the store fails, the earlier choice stays, or else the hash is used. The next call then reads again. */
+  /** If the store fails, the earlier choice stays, or else the scan decides. The next call then reads again. */
   #startRead(limiter: Limiter, lookup: Lookup): Promise<void> {
     const read = readEndOfPlainKey(limiter, lookup)
-      .then((endMs) => this.#remember(lookup, endMs))
-      .catch(() => undefined)
+      .then((endMs) => {
+        this.#isStoreFailing = false;
+        this.#remember(lookup, endMs);
+      })
+      .catch((error: unknown) => {
+        if (error instanceof TidegateError && error.transient) this.#isStoreFailing = true;
+      })
       .finally(() => this.#reads.delete(lookup.id));
     this.#reads.set(lookup.id, read);
     return read;

@@ -7,16 +7,16 @@
 // 3. Once the node has both the link and the counts, it catches up with the log of changes.
 
 import type { CheckRequest, Decision } from "tidegate";
-import { contextOf } from "tidegate/internal/service";
 import type { Cluster, PolicyRules, Recorder } from "tidegate-control";
 import type { Logger, Timers } from "tidegate-control/base";
 import type { ClaimLog } from "tidegate-envoy-quota";
-import { PlainKeys } from "../calls/plain-keys.ts";
+import type { PlainKeys } from "../calls/plain-keys.ts";
 import { type Control, openControl } from "./changes/control.ts";
 import { Member, type NodeParts, type NodeReport } from "./cluster/member.ts";
 import type { SavedCounts } from "./counts/saved-counts.ts";
 import type { DataSettings } from "./data-settings.ts";
 import { openDenials } from "./denials.ts";
+import { hashCredentials } from "./hash-credentials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import { type NodeData, openData } from "./open-data.ts";
@@ -118,13 +118,17 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
   const { control, readiness, storeWatch } = parts;
   const member = new Member(parts);
   const peerCountsReceived = parts.joined;
-  const caughtUp = Promise.all([member.linked, peerCountsReceived]).then(() => catchUp(parts));
+  const hashing = hashCredentials(parts);
+  control.repeatActionsIf(hashing.plainKeys.mayBeOnlyKnownHere);
+  const caughtUp = Promise.all([member.linked, peerCountsReceived, hashing.scanned]).then(() =>
+    catchUp(parts),
+  );
   const denials = openDenials(parts, () => member.name);
   let hasLostCounts = false;
 
   return {
     ...parts,
-    plainKeys: hashCredentials(parts),
+    plainKeys: hashing.plainKeys,
     get hasLostCounts() {
       return hasLostCounts;
     },
@@ -147,25 +151,13 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
       return readiness.check().ready;
     },
     async close() {
+      hashing.stop();
       member.link?.stopFollowing?.();
       await member.recorder?.close();
       await Promise.all([denials.close(), control.stop(), member.link?.cluster.close()]);
       hasLostCounts = !(await closeLimiterAndData());
     },
   };
-}
-
-/** Makes the limiter store, and the telemetry record, hashes in place of credentials. */
-function hashCredentials({
-  limiter,
-  control: { policies },
-  telemetry,
-  configuration,
-}: NodeParts): PlainKeys {
-  const plainKeys = new PlainKeys(limiter, policies, configuration.defaultPolicy);
-  contextOf(limiter).storedKey = plainKeys.choose;
-  telemetry.hashKey = (policy, key) => policies.hashKey(policy, key);
-  return plainKeys;
 }
 
 /** A node must get no requests before it has the blocks and overrides of the others. */

@@ -60,7 +60,8 @@ export function createThrottleCommand(
     };
     const reply = (decision: Decision) => encodeReply(decision, count / seconds);
     const run = () => call.run(limiter, request, caller).then(reply);
-    if (plainKeys.isDue(request)) return plainKeys.prepare([request])!.then(run);
+    const preparing = plainKeys.prepare([request]);
+    if (preparing) return preparing.then(run);
 
     // A check that memory can decide needs no promise.
     const decision = isRefund ? undefined : CHECK_NOW.run(limiter, request, caller);

@@ -25,7 +25,11 @@ import { SavedChanges } from "./saved-changes.ts";
 
 export interface Control extends Follower {
   readonly batches: RecentBatches;
+  /** Selects further resets and unblocks that this node runs itself, although their counts are shared. */
+  repeatActionsIf(test: ActionTest): void;
 }
+
+type ActionTest = (policy: string, key: string) => boolean;
 
 type ControlOptions = Omit<FollowerOptions, "applied" | "entries"> & {
   readonly limiter: Limiter;
@@ -43,9 +47,10 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   const savedLog = await savedChanges?.read();
 
   const batches = new RecentBatches();
+  let isRepeated: ActionTest = () => false;
   const applied: FollowerOptions["applied"] = (added, policies) => {
     batches.arrived(added);
-    runLocalActions(limiter, policies, added);
+    runLocalActions(limiter, policies, added, isRepeated);
     logChanges(logger, added);
   };
 
@@ -79,6 +84,9 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   return {
     ...follower,
     batches,
+    repeatActionsIf(test) {
+      isRepeated = test;
+    },
     stop() {
       stopRepeating();
       return follower.stop();
@@ -112,10 +120,11 @@ function runLocalActions(
   limiter: Limiter,
   policies: LivePolicies,
   changes: readonly Change[],
+  isRepeated: ActionTest,
 ): void {
-  for (const change of changes) {
+  for (const change of changes.filter(({ kind }) => isAction(kind))) {
     const isLocal = policies.byName.get(change.policy)?.coordination === "local";
-    if (!isAction(change.kind) || !isLocal) continue;
+    if (!isLocal && !isRepeated(change.policy, change.key!)) continue;
 
     // No caller waits for this, and a failure must not stop the other changes.
     runAction(limiter, change).catch(() => undefined);

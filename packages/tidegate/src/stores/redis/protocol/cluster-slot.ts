@@ -3,7 +3,7 @@
 
 import { Buffer } from "node:buffer";
 
-const CLUSTER_SLOTS = 16_384;
+export const CLUSTER_SLOTS = 16_384;
 const NOT_ASCII = /[^\0-\x7f]/;
 
 // A check needs the slot of its key twice, so the last one is cached.

@@ -43,6 +43,20 @@ export function createKeyNames(prefix: string, hashTag: HashTag | undefined): Ke
   };
 }
 
+/** Returns the policy and the key to which a name belongs; undefined for any other name, and for one with a `hashTag`. */
+export function parseKeyName(
+  prefix: string,
+  name: string,
+): { policy: string; key: string } | undefined {
+  const start = `${prefix}:${KEY_VERSION}:`;
+  const match = name.startsWith(start) && /^\{([^:}]+):([^}]*)\}/.exec(name.slice(start.length));
+  if (!match) return undefined;
+
+  const unescapeCharacter = (_: string, long?: string, short?: string) =>
+    String.fromCharCode(Number.parseInt((long ?? short)!, 16));
+  return { policy: match[1]!, key: match[2]!.replace(/%u(\w{4})|%(\w\w)/g, unescapeCharacter) };
+}
+
 function readTag(hashTag: HashTag, policy: string, key: string): string {
   const tag: unknown = hashTag({ policy, key });
   // Redis ignores an empty tag.
