@@ -4,7 +4,7 @@
 import { sha256 } from "../platform/sha256.ts";
 
 /** 96 bits, so that no two accounts share a count. */
-const HASH_LENGTH = 16;
+export const HASH_LENGTH = 16;
 
 /** Case and surrounding spaces do not make another account. */
 export function normalizeAccount(account: string): string {

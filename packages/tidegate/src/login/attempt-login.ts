@@ -50,13 +50,25 @@ export type LoginResult =
  */
 export async function attemptLogin(attempt: LoginAttempt): Promise<LoginResult> {
   const candidates = readAttempt(attempt);
+  // The plain keys are read while the hashed ones are reserved, so that a slow store is not waited for twice.
+  const chosen = continuePlainKeys(attempt.limiter, candidates);
+  return attemptUnder(attempt, candidates.hashed, chosen);
+}
+
+/** @param chosen the keys that count. If they turn out not to be `requests`, the attempt starts again under them. */
+async function attemptUnder(
+  attempt: LoginAttempt,
+  requests: LoginRequests,
+  chosen: Promise<LoginRequests>,
+): Promise<LoginResult> {
   const { limiter, maxWait = "5s" } = attempt;
-  const requests = await continuePlainKeys(limiter, candidates);
 
   let hasTurn = false;
-  const work = (reservation: Reservation) => {
+  const work = async (reservation: Reservation) => {
     hasTurn = true;
-    return verifyReserved(attempt, requests, reservation);
+    if ((await chosen) === requests) return verifyReserved(attempt, requests, reservation);
+    await limiter.settle(reservation, 0).catch(() => undefined);
+    return undefined;
   };
   const result = await limiter
     .schedule(requests, work, { maxWait, ttl: ATTEMPT_TTL })
@@ -67,7 +79,9 @@ export async function attemptLogin(attempt: LoginAttempt): Promise<LoginResult> 
       throw lacksPolicy ? missingPolicies(requests, error) : error;
     });
 
-  return result.allowed ? result.value : describeDenial(limiter, requests, result);
+  const counted = await chosen;
+  if (counted !== requests) return attemptUnder(attempt, counted, chosen);
+  return result.allowed ? result.value! : describeDenial(limiter, requests, result);
 }
 
 /** Verifies an attempt that schedule() has allowed. Its unit stays charged unless it is given back here. */

@@ -3,9 +3,13 @@
 
 import type { KeyStatus } from "../decisions/results.ts";
 import type { Limiter } from "../limiter.ts";
+import { HASH_LENGTH } from "./account-name.ts";
 import type { LoginRequest, LoginRequests } from "./login-attempt.ts";
 
-/** Returns the requests to count. It only reads the plain keys, so it stores no name that is not stored already. */
+/**
+ * Returns the requests to count, which are `hashed` itself if no plain key is in use. It only reads, so it stores no
+ * name that is not stored already. It never rejects.
+ */
 export async function continuePlainKeys(
   limiter: Limiter,
   { hashed, plain }: { hashed: LoginRequests; plain: LoginRequests },
@@ -17,20 +21,22 @@ export async function continuePlainKeys(
   }
 
   const [pair, account] = await Promise.all([choose(0), choose(2)]);
-  return [pair, hashed[1], account];
+  return pair === hashed[0] && account === hashed[2] ? hashed : [pair, hashed[1], account];
 }
 
 async function isPlainKeyInUse(limiter: Limiter, plain: LoginRequest, hashed: LoginRequest) {
   const status = await limiter.peek({ ...plain, cost: 0 });
   const hasCount = status.limits.some(({ remaining, limit }) => remaining < limit);
-  if (hasCount && !isBlocked(status)) return true;
+  if (!hasCount && !isBlocked(status) && status.override === undefined) return false;
 
-  // A pattern such as "203.0.113.9 *" applies to the hashed key too, and is then no reason to use the name.
-  return hasException(status) && !hasException(await limiter.peek({ ...hashed, cost: 0 }));
-}
+  const ofHash = await limiter.peek({ ...hashed, cost: 0 });
+  if (isBlocked(status)) return !isBlocked(ofHash);
 
-function hasException(status: KeyStatus): boolean {
-  return isBlocked(status) || status.override !== undefined;
+  // A pattern such as "203.0.113.9 *" matches both keys. If the plain key has another override, that is more specific.
+  const namesHash = ofHash.override?.endsWith(hashed.key.slice(-HASH_LENGTH));
+  const hasOwnOverride = status.override !== undefined && status.override !== ofHash.override;
+  if (hasOwnOverride && !namesHash) return true;
+  return hasCount && !isBlocked(ofHash);
 }
 
 function isBlocked({ limitName }: KeyStatus): boolean {
