@@ -79,7 +79,7 @@ export class RateLimitService implements GrpcService {
   readonly #misses: Misses;
   /** Has the options of askLimiter(), each with a timeout for the store that fits into a timeout of Envoy. */
   readonly #timeouts: StoreTimeouts;
-  readonly #lateCosts = new LateCosts();
+  readonly #lateCosts: LateCosts;
   #domains: ReadonlyMap<string, IndexedDomain>;
 
   constructor(context: FrontendContext, envoy: EnvoySection, options: RateLimitServiceOptions) {
@@ -88,6 +88,7 @@ export class RateLimitService implements GrpcService {
     this.#extension = options.extension;
     this.#domains = indexDomains(envoy);
     this.#misses = createMisses(context);
+    this.#lateCosts = new LateCosts(context);
     this.methods = { [METHOD]: createRateLimitMethod(context, this.#misses, this) };
 
     const reports = new RequestReports(context.node.telemetry);
@@ -119,7 +120,8 @@ export class RateLimitService implements GrpcService {
     const calls = buildCalls(request, domain, this.#misses, limiter);
     const permitted = selectPermittedCalls(access, caller, calls, this.#misses);
     requireFewEnough(permitted);
-    if (domain.chargeDenied === undefined) this.#lateCosts.markCharges(permitted);
+    const lateCosts = domain.chargeDenied === undefined ? this.#lateCosts : undefined;
+    lateCosts?.markCharges(permitted);
 
     const finish = this.#extension?.prepare(message);
     const buildResponse = () => {
@@ -130,6 +132,7 @@ export class RateLimitService implements GrpcService {
 
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.headers);
     return andThen(this.#decide(permitted, rpc.timeoutMs), () => {
+      lateCosts?.afterDecision(permitted);
       endSpan?.(STATUS.ok, decisionForSpan(permitted));
       return buildResponse();
     });

@@ -3,6 +3,8 @@
 // `chargeDenied`, a cost counts even if it is denied.
 
 import assert from "node:assert/strict";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";
 import { adminOf } from "../admin/support.ts";
 import { descriptor, serveFiles } from "./support.ts";
@@ -141,3 +143,41 @@ test("a denied cost takes nothing from a key that has had no cost of 0", async (
 
   assert.equal(await send("bob", 1), `OK ${BUDGET_TOKENS - 1}`);
 });
+
+/** Starts two nodes that share their counts. Each is returned as a function that sends a user's cost. */
+async function serveTwo(t: TestContext, coordination: string) {
+  const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  const limits = [{ algorithm: "calendar-window", limit: BUDGET_TOKENS, per: "month" }];
+  const settings = {
+    store: redis.url,
+    policies: { api: { limits, coordination, timeout: "1s" } },
+    envoy: { domains: { edge: { descriptors: [{ key: "user", policy: "api" }] } } },
+  };
+
+  async function serveOne() {
+    const { ask, service } = await serveFiles(t, { "tidegate.yaml": JSON.stringify(settings) });
+    await service.ready();
+    return (user: string, cost: number) =>
+      ask(descriptor(`user=${user}`, { hitsAddend: { value: cost } }));
+  }
+  return Promise.all([serveOne(), serveOne()]);
+}
+
+test.for(["central", "hybrid"])(
+  "under %s, a budget ends although the costs of 0 and the true costs reach different nodes",
+  { skip: withoutRedis },
+  async (coordination, t) => {
+    const [first, second] = await serveTwo(t, coordination);
+
+    await eventually(async () => {
+      const isAllowed = (await first("ann", 0)).startsWith("OK");
+      if (isAllowed) await second("ann", ANSWER_TOKENS);
+      assert.ok(!isAllowed);
+    }, 20_000);
+
+    assert.match(await second("bob", BUDGET_TOKENS + 1), /^OVER_LIMIT/);
+    assert.match(await second("bob", 1), /^OK/);
+    assert.match(await second("bob", 1), /^OK/);
+  },
+);
