@@ -190,6 +190,45 @@ describe("of two patterns, the one with more characters as it was written wins",
   });
 });
 
+test("a pattern keeps matching if the endpoints of a policy have their credentials in different places", async (context) => {
+  const forwardAuth = {
+    api: { policy: "api", key: ["header:X-Api-Key", "method", "path"] },
+    other: { policy: "api", key: ["ip", "header:X-Api-Key"] },
+  };
+  const overrides = [{ key: "*|/export", blocked: true }];
+  const node = await serve(context, { forwardAuth }, { overrides });
+
+  assert.equal((await node.check(`${SECRET}|GET|/export`)).limitName, "blocked");
+  assert.equal((await node.check(`${SECRET}|GET|/other`)).allowed, true);
+});
+
+test("under Envoy Gateway, overrides and commands can still name a user id", async (context) => {
+  const descriptors = [{ key: "rule-0-match-0", policy: "api" }];
+  const node = await serve(context, { envoy: { domains: { edge: { descriptors } } } });
+  await node.batch({
+    set: [
+      { key: "ann", plan: "pro" },
+      { key: "a*", plan: "trial" },
+      { key: "*@example.com", blocked: true },
+      { key: "192.0.2.0/24", plan: "pro" },
+    ],
+  });
+
+  const remaining: unknown[] = [];
+  for (const user of ["ann", "al", "al@example.com", "192.0.2.7", "bob"]) {
+    const { statuses } = await shouldRateLimit(
+      node.grpc.channel,
+      requestOf(`rule-0-match-0=${user}`),
+    );
+    remaining.push(statuses[0]!.limitRemaining ?? statuses[0]!.code);
+  }
+
+  assert.deepEqual(remaining, [99, 2, "OVER_LIMIT", 99, 9]);
+  assert.equal((await node.explain({ policy: "api", key: "bob" })).limits[0]!.remaining, 9);
+  const { matches } = await node.call<{ matches: unknown[] }>("GET", "/history?search=bob");
+  assert.equal(matches.length, 1);
+});
+
 // A policy without a proxy stores keys as version 0.1 did. A reload then adds the proxies.
 describe("data under the plain key", () => {
   async function serveBeforeHashing(context: TestContext, sections = {}, policy = {}, ports = {}) {

@@ -41,6 +41,9 @@ const GENERIC_KEY = "generic_key";
 /** Forward auth writes a missing header as "|" and an address. That "|" follows no part, and so separates none. */
 const SEPARATOR_AFTER_PART = /(?<=[^|])\|/;
 
+/** Each part doubles the forms in which a pattern may name a key. */
+const MAX_MIXED_PARTS = 5;
+
 /** Whether a header, or an entry of a descriptor, is taken to carry a credential. */
 export function isCredentialName(name: string): boolean {
   return name !== GENERIC_KEY && CREDENTIAL_NAMES.some((pattern) => pattern.test(name));
@@ -77,6 +80,14 @@ export function createKeyHasher(allLayouts: readonly KeyLayout[]): KeyHasher | u
     return last.hashed;
   }
 
+  // A pattern such as "*|/export" is hashed for every layout that it fits. So if a key has another layout, any of its
+  // parts may be a hash in a pattern that matches it.
+  function spell(key: string): string[] {
+    const hashed = hashParts(key);
+    const fitsOnlyLayout = layouts.length === 1 && hashed !== key;
+    return fitsOnlyLayout || !key.includes("|") ? [hashed] : [hashed, ...hashAnyParts(key)];
+  }
+
   // The limiter hashes a long key as a whole, which hides its credential too.
   const ofKey = (key: string) => countedKey(hashParts(countedKey(key)));
   return {
@@ -84,7 +95,7 @@ export function createKeyHasher(allLayouts: readonly KeyLayout[]): KeyHasher | u
     ofKey,
     ofOverride: (key) => (key.includes("*") ? layouts.reduce(hashInPattern, key) : ofKey(key)),
     alias: createKeyAlias(
-      hashParts,
+      spell,
       (pattern) => pattern.includes(HASH_MARK) || HASHED_LONG_KEY.test(pattern),
     ),
   };
@@ -116,6 +127,19 @@ function hashInPattern(pattern: string, layout: KeyLayout): string {
   const isCredential = (index: number) =>
     layout.at(index < starIndex ? index : index - parts.length);
   return parts.map((part, index) => (isCredential(index) ? hashUnlessStar(part) : part)).join("|");
+}
+
+/** Returns each form of a key in which some parts are hashed. */
+function hashAnyParts(key: string): string[] {
+  const parts = key.split(SEPARATOR_AFTER_PART);
+  if (parts.length > MAX_MIXED_PARTS) return [];
+
+  let forms: string[][] = [[]];
+  for (const part of parts) {
+    const choices = [...new Set([part, hashPart(part)])];
+    forms = forms.flatMap((form) => choices.map((choice) => [...form, choice]));
+  }
+  return forms.map((form) => form.join("|"));
 }
 
 function hashNamedValues(parts: readonly string[], hashValue: (value: string) => string): string {

@@ -4,28 +4,28 @@
 import type { KeyAlias } from "tidegate/internal/service";
 
 /**
- * @param hashParts replaces the credentials in a key by their hashes.
+ * @param spell returns the forms of a key with hashes in place of its parts.
  * @param hasHash whether the key or pattern of an override has a hash.
  */
 export function createKeyAlias(
-  hashParts: (key: string) => string,
+  spell: (key: string) => readonly string[],
   hasHash: (pattern: string) => boolean,
 ): KeyAlias {
   return (patterns, key, accepts) => {
     let best = patterns.find(key, accepts);
-    const hashed = hashParts(key);
-    if (hashed === key) return best;
+    let bestPattern = best?.options.key;
 
-    const beats = (pattern: string, other: string) =>
-      isAsSpecific(unhash(pattern, hashed, key), unhash(other, hashed, key));
+    for (const hashed of spell(key)) {
+      // The index ranks patterns by their hashed length. To see all that match, we accept none.
+      patterns.find(hashed, (entry) => {
+        if (!hasHash(entry.options.key)) return false;
 
-    // The index ranks patterns by their hashed length. To see all that match, we accept none.
-    patterns.find(hashed, (entry) => {
-      const pattern = entry.options.key;
-      const isBetter = hasHash(pattern) && (!best || beats(pattern, best.options.key));
-      if (isBetter && (accepts?.(entry) ?? true)) best = entry;
-      return false;
-    });
+        const pattern = unhash(entry.options.key, hashed, key);
+        const isBetter = bestPattern === undefined || isAsSpecific(pattern, bestPattern);
+        if (isBetter && (accepts?.(entry) ?? true)) [best, bestPattern] = [entry, pattern];
+        return false;
+      });
+    }
     return best;
   };
 }
