@@ -190,7 +190,7 @@ describe("of two patterns, the one with more characters as it was written wins",
   });
 });
 
-test("a pattern keeps matching if the endpoints of a policy have their credentials in different places", async (context) => {
+test("a pattern matches although two endpoints have their credentials in different places", async (context) => {
   const forwardAuth = {
     api: { policy: "api", key: ["header:X-Api-Key", "method", "path"] },
     other: { policy: "api", key: ["ip", "header:X-Api-Key"] },

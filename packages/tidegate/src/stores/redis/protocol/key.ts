@@ -43,7 +43,7 @@ export function createKeyNames(prefix: string, hashTag: HashTag | undefined): Ke
   };
 }
 
-/** Returns the policy and the key to which a name belongs; undefined for any other name, and for one with a `hashTag`. */
+/** Returns the policy and the key in a name; undefined for any other name, and for one with a `hashTag`. */
 export function parseKeyName(
   prefix: string,
   name: string,
