@@ -10,6 +10,7 @@ export {
   endOf,
   inOrder,
   isKnown,
+  MAX_SLOTS,
   parseChange,
   sizeOf,
   toJson,
@@ -33,6 +34,8 @@ export {
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export {
   combineOverrides,
+  findReplacedLayer,
+  isBlock,
   isBlockedInFileSince,
   overrideSetBy,
   policyAfterChange,

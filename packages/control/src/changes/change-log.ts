@@ -14,11 +14,13 @@ import {
   type ChangeTarget,
   endOf,
   hashKeyOf,
+  isSlot,
   sizeOf,
   toJson,
   weightOf,
 } from "./change.ts";
 import { LatestChanges } from "./latest-changes.ts";
+import { byPrecedence } from "./layers.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 
 export class ChangeLog {
@@ -47,6 +49,8 @@ export class ChangeLog {
   readonly #latest = new LatestChanges();
   /** By id: when a change was replaced by an author who had seen it. */
   readonly #replacedAt = new Map<string, string>();
+  /** The highest slot so far. Most logs use none, so a lookup need not try them all. */
+  #maxSlot = 0;
   #hashers: PolicyRules["hashers"];
 
   constructor(secret: string) {
@@ -88,6 +92,16 @@ export class ChangeLog {
     return last !== undefined && endOf(last) > ms ? last : undefined;
   }
 
+  /** Returns a key's plans, or its other overrides, that are in force at a time. The first of them applies. */
+  layersOf({ kind, policy, key }: ChangeTarget, ms: number): Change[] {
+    const layers: Change[] = [];
+    for (let slot = 0; slot <= this.#maxSlot; slot += 1) {
+      const change = this.inForce({ kind, policy, key, slot: slot || undefined }, ms);
+      if (change !== undefined) layers.push(change);
+    }
+    return layers.sort(byPrecedence);
+  }
+
   /** Returns the last change of each target in a policy. */
   latestIn(policy: string): Iterable<Change> {
     return this.#latest.inPolicy(policy);
@@ -122,6 +136,7 @@ export class ChangeLog {
     this.#byId.set(change.id, change);
     if (replaces !== undefined) this.#replacedAt.set(replaces, at);
     this.#latest.offer(change);
+    if (isSlot(change.slot)) this.#maxSlot = Math.max(this.#maxSlot, change.slot);
 
     this.#digest = (this.#digest + weightOf(change)) % DIGEST_RANGE;
     this.#bytes += sizeOf(change);

@@ -36,6 +36,11 @@ export interface Change extends ChangeOrigin, ChangeContext {
   readonly policy: string;
   /** Absent for a policy. */
   readonly key?: string | undefined;
+  /**
+   * Only for a plan or an override that was added while its key had another: a number from 1 that makes it a target of
+   * its own. The numbers have no order.
+   */
+  readonly slot?: number | undefined;
   /** Only for a grant: tells it from the other grants of its key. */
   readonly grantId?: string | undefined;
   /** Only for a reset: the options `limit` and `previous` of Limiter.reset(). */
@@ -77,8 +82,11 @@ interface ChangeContext {
   readonly ids?: PolicyIds | undefined;
 }
 
-/** The subject of a change. A key's plan and its other override are separate targets, which change independently. */
-export type ChangeTarget = Pick<Change, "kind" | "policy" | "key" | "grantId">;
+/** The subject of a change. Each plan and each other override of a key is a target, which changes independently. */
+export type ChangeTarget = Pick<Change, "kind" | "policy" | "key" | "slot" | "grantId">;
+
+/** The most plans that a key can have at once, and the most other overrides. */
+export const MAX_SLOTS = 8;
 
 /** A newer version may have written a change of another kind. */
 export function isKnown({ kind }: ChangeTarget): boolean {
@@ -120,8 +128,30 @@ export function hashKeyOf(change: Change, hasher: KeyHasher | undefined): void {
 
 /** Returns a change as it is stored. */
 export function toJson(change: Change): string {
-  const key = writtenKeys.get(change);
-  return JSON.stringify(key === undefined ? change : { ...change, key });
+  const key = writtenKeys.get(change) ?? change.key;
+  const kind = storedKindOf(change);
+  const isAsStored = key === change.key && kind === change.kind;
+  return JSON.stringify(isAsStored ? change : { ...change, kind, key });
+}
+
+/**
+ * Version 0.1 has no slots, and would drop a key's other override as replaced. So each slot is stored as a kind of its
+ * own, such as "override-1", which that version keeps and passes on.
+ */
+function storedKindOf({ kind, slot }: Pick<Change, "kind" | "slot">): string {
+  return isSlot(slot) && (kind === "override" || kind === "plan") ? `${kind}-${slot}` : kind;
+}
+
+export function isSlot(slot: unknown): slot is number {
+  return typeof slot === "number" && Number.isInteger(slot) && slot > 0 && slot < MAX_SLOTS;
+}
+
+function fromStored(change: Change): Change {
+  const { slot } = change;
+  if (!isSlot(slot)) return change;
+
+  const kind = CHANGE_KINDS.find((known) => storedKindOf({ kind: known, slot }) === change.kind);
+  return kind === undefined ? change : { ...change, kind };
 }
 
 /** Returns the size of a change as JSON, in bytes. */
@@ -149,7 +179,7 @@ export function parseChange(text: string): Change {
 export function tryParseChange(text: string): Change | undefined {
   try {
     const change = JSON.parse(text) as Change;
-    return isChange(change) ? change : undefined;
+    return isChange(change) ? fromStored(change) : undefined;
   } catch {
     return undefined;
   }

@@ -41,8 +41,9 @@ export class LatestChanges {
 }
 
 /** Returns a name that is unique within a policy: "ada" for her plan, "**override ada" for her other override. */
-function nameOfTarget({ kind, key = "", grantId }: ChangeTarget): string {
+function nameOfTarget({ kind, key = "", slot, grantId }: ChangeTarget): string {
   if (kind === "grant") return `**grant ${JSON.stringify([key, grantId])}`;
+  if (slot !== undefined) return `**${kind}-${slot} ${canonicalKey(key)}`;
   // Most targets are plans, so a plan uses the key itself as its name, which saves a string. Other names start with
   // "**" to avoid collisions: only a removal can have such a key.
   return kind === "plan" && !key.startsWith("**")

@@ -7,10 +7,15 @@
 //
 // Each part comes from a change, or else from the file. So a temporary exception does not remove the plan, and a new
 // plan does not lift a block.
+//
+// Changes can give a key several plans and several exceptions, its layers. A block comes first. Of the others, the one
+// that ends first applies, so a standing raise returns after a raise for two hours.
 
+import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
+import { readLimitId, validateLimit } from "tidegate/internal/options";
 import { applyEdits } from "./apply-edits.ts";
-import type { Change, ChangeTarget, ChangeValue } from "./change.ts";
+import { type Change, type ChangeTarget, type ChangeValue, endOf, inOrder } from "./change.ts";
 import {
   isPlanOnly,
   type OverrideDefinition,
@@ -18,6 +23,43 @@ import {
   untilOf,
 } from "./definitions.ts";
 import { digestOf } from "./file-policies.ts";
+
+export function isBlock(value: Change["before"]): boolean {
+  return value !== null && "blocked" in value;
+}
+
+/** Orders the layers of a key, from the one that applies. */
+export function byPrecedence(a: Change, b: Change): number {
+  if (isBlock(a.after) !== isBlock(b.after)) return isBlock(a.after) ? -1 : 1;
+  if (endOf(a) !== endOf(b)) return endOf(a) < endOf(b) ? -1 : 1;
+  return inOrder(b, a);
+}
+
+/**
+ * Returns the layer that a new plan or exception replaces, if any: the last one that would not outlast it. If the new
+ * one differs from the first layer only in its end, it replaces that. A block and other exceptions never replace
+ * each other.
+ */
+export function findReplacedLayer(
+  layers: readonly Change[],
+  value: OverrideDefinition,
+): Change | undefined {
+  const rivals = layers.filter(({ after }) => isBlock(after) === isBlock(value));
+  const [first] = rivals;
+  const hasSameEffect = isDeepStrictEqual({ ...first?.after, until: "" }, { ...value, until: "" });
+  const outlasted = rivals.findLast((layer) => endOf(layer) <= untilOf(value));
+  return outlasted ?? (hasSameEffect ? first : undefined);
+}
+
+/** Puts an exception on top of one that lasts longer. The limits that it does not replace stay in force. */
+export function coverException(upper: OverrideOptions, lower: OverrideOptions): OverrideOptions {
+  const standsAlone = upper.only || upper.plan !== undefined;
+  if (upper.limits === undefined || lower.limits === undefined || standsAlone) return upper;
+
+  const limits = [...lower.limits, ...upper.limits].flatMap(validateLimit);
+  const byId = new Map(limits.map((limit) => [readLimitId(limit), limit]));
+  return { ...lower, ...upper, limits: [...byId.values()] };
+}
 
 /** Returns the override in force for a key. */
 export function combineOverrides(
@@ -52,7 +94,7 @@ function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined):
  * to block the key while Redis is down and changes cannot be removed.
  */
 export function isBlockedInFileSince({ fileDigest }: Change, inFile: ChangeValue): boolean {
-  return inFile !== null && "blocked" in inFile && digestOf(inFile) !== fileDigest;
+  return isBlock(inFile) && digestOf(inFile) !== fileDigest;
 }
 
 /** Returns the policy that results from the value of a change; undefined if it edits a policy that does not exist. */

@@ -77,9 +77,8 @@ export class ActivePolicy implements OverrideScope {
 
       for (const override of overrides) this.#expectEnd(untilOf(override));
       // A rejected change ends too, and so does its problem.
-      const { plan, exception } = findKeyChanges(this, key, nowMs);
-      if (plan !== undefined) this.#expectEnd(endOf(plan));
-      if (exception !== undefined) this.#expectEnd(endOf(exception));
+      const { plans, exceptions } = findKeyChanges(this, key, nowMs);
+      for (const change of [...plans, ...exceptions]) this.#expectEnd(endOf(change));
       yield;
     }
   }
@@ -135,13 +134,13 @@ export class ActivePolicy implements OverrideScope {
       (match) =>
         match.blocked === true &&
         match.key !== pattern &&
-        findKeyChanges(this, match.key, nowMs).exception !== undefined,
+        findKeyChanges(this, match.key, nowMs).exceptions.length > 0,
     );
     if (!isBlockedByOperator) return false;
 
     // If the operator has changed the specific override too, that is a deliberate exception.
-    const { plan, exception } = findKeyChanges(this, pattern, nowMs);
-    return plan === undefined && exception === undefined;
+    const { plans, exceptions } = findKeyChanges(this, pattern, nowMs);
+    return plans.length + exceptions.length === 0;
   }
 }
 

@@ -15,7 +15,12 @@ import type { ChangeLog } from "../change-log.ts";
 import type { ChangeProblems } from "../change-problems.ts";
 import { defineOverride, untilOf } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { combineOverrides, isBlockedInFileSince, overrideSetBy } from "../layers.ts";
+import {
+  combineOverrides,
+  coverException,
+  isBlockedInFileSince,
+  overrideSetBy,
+} from "../layers.ts";
 import type { PolicyRules } from "../policy-rules.ts";
 import { findOverrideWarning } from "./change-warnings.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -30,9 +35,16 @@ export interface OverrideScope {
   readonly problems: ChangeProblems;
 }
 
+/** A change that fits the policy, and its override. */
+interface Layer {
+  readonly change: Change;
+  readonly override: OverrideOptions;
+}
+
+/** The layers of a key, each list from the one that applies. */
 interface KeyChanges {
-  readonly plan: Change | undefined;
-  readonly exception: Change | undefined;
+  readonly plans: readonly Change[];
+  readonly exceptions: readonly Change[];
 }
 
 /**
@@ -59,19 +71,20 @@ export function findKeyChanges(
   atMs: number,
 ): KeyChanges {
   return {
-    plan: log.inForce({ kind: "plan", policy: policy.name, key }, atMs),
-    exception: log.inForce({ kind: "override", policy: policy.name, key }, atMs),
+    plans: log.layersOf({ kind: "plan", policy: policy.name, key }, atMs),
+    exceptions: log.layersOf({ kind: "override", policy: policy.name, key }, atMs),
   };
 }
 
 /** Whether an override from an application's code fits the policy. A change may have removed its plan. */
-export function fitsPolicy(
-  { policy, rules, file }: OverrideScope,
-  override: OverrideOptions,
-): boolean {
-  if (policy.change === undefined) return true;
+export function fitsPolicy(scope: OverrideScope, override: OverrideOptions): boolean {
+  const { policy, file } = scope;
+  return policy.change === undefined || fits(scope, policy.adaptOverride(override, file));
+}
+
+function fits({ policy, rules }: OverrideScope, override: OverrideOptions): boolean {
   try {
-    policy.checkOverride(rules, policy.adaptOverride(override, file));
+    policy.checkOverride(rules, override);
     return true;
   } catch {
     return false;
@@ -80,17 +93,34 @@ export function fitsPolicy(
 
 function resolveAt(scope: OverrideScope, key: string, atMs: number): OverrideOptions | undefined {
   const written = findWritten(scope, key, atMs);
-  const changes = findKeyChanges(scope, key, atMs);
-  const plan = acceptOrReport(scope, changes.plan);
-  const isOverruled = losesToBlock(scope, changes.exception, written);
-  const exception = isOverruled ? undefined : acceptOrReport(scope, changes.exception);
+  const { plans, exceptions } = findKeyChanges(scope, key, atMs);
+  const [plan] = acceptFitting(scope, plans);
+  const notOverruled = exceptions.filter((change) => !losesToBlock(scope, change, written));
+  const exception = stackExceptions(scope, acceptFitting(scope, notOverruled));
 
-  const combined = combineOverrides(written, plan, exception);
-  if (changes.plan === undefined || plan === undefined || combined?.limits === undefined)
-    return combined;
-  return checkOrReport(scope, changes.plan, combined)
+  const combined = combineOverrides(written, plan?.override, exception);
+  if (plan === undefined || combined?.limits === undefined) return combined;
+  return checkOrReport(scope, plan.change, combined)
     ? combined
     : combineOverrides(written, undefined, exception);
+}
+
+/** Merges the exceptions of a key into one. If their limits do not fit together, the upper one stands alone. */
+function stackExceptions(
+  scope: OverrideScope,
+  [upper, ...others]: readonly Layer[],
+): OverrideOptions | undefined {
+  if (upper === undefined) return undefined;
+  const lower = stackExceptions(scope, others);
+  const merged = lower === undefined ? upper.override : coverException(upper.override, lower);
+  return merged === upper.override || fits(scope, merged) ? merged : upper.override;
+}
+
+function acceptFitting(scope: OverrideScope, changes: readonly Change[]): Layer[] {
+  return changes.flatMap((change) => {
+    const override = acceptOrReport(scope, change);
+    return override === undefined ? [] : { change, override };
+  });
 }
 
 /** Returns the override that the file or the code has for a key, adapted to the current limits of the policy. */
@@ -124,20 +154,16 @@ function findInCode(scope: OverrideScope, key: string, atMs: number): OverrideOp
 /** Whether the file has blocked the key after a change was made. */
 function losesToBlock(
   { file }: OverrideScope,
-  change: Change | undefined,
+  change: Change,
   written: OverrideOptions | undefined,
 ): boolean {
-  if (change === undefined || !written?.blocked) return false;
+  if (!written?.blocked) return false;
   const inFile = file?.overrides.get(canonicalKey(written.key));
   return inFile !== undefined && isBlockedInFileSince(change, defineOverride(inFile));
 }
 
 /** Returns the override that a change sets, or undefined if it does not fit the policy. Records its problem, if any. */
-function acceptOrReport(
-  scope: OverrideScope,
-  change: Change | undefined,
-): OverrideOptions | undefined {
-  if (change === undefined) return undefined;
+function acceptOrReport(scope: OverrideScope, change: Change): OverrideOptions | undefined {
   const { policy, problems } = scope;
   const override = policy.adaptOverride(overrideSetBy(change), change);
 

@@ -134,9 +134,9 @@ export class LivePolicies {
     return isInUse ? published : { ...published, differs: true };
   }
 
-  /** Whether a change is in force for a target. */
-  hasChange(target: ChangeTarget): boolean {
-    return this.#options.log.inForce(target, this.#clock.nowMs()) !== undefined;
+  /** Returns the changes in force for a policy, or for the plan or the other overrides of a key. */
+  layersOf(target: ChangeTarget): Change[] {
+    return this.#options.log.layersOf(target, this.#clock.nowMs());
   }
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
@@ -149,8 +149,8 @@ export class LivePolicies {
     const isFromFile = build.policy.overrides.get(key) === written;
     if (isFromFile) return undefined;
 
-    const { plan, exception } = findKeyChanges(build, key, this.#clock.nowMs());
-    return exception ?? plan;
+    const { plans, exceptions } = findKeyChanges(build, key, this.#clock.nowMs());
+    return exceptions[0] ?? plans[0];
   }
 
   /** See PolicyUpdater.validate(). */

@@ -98,6 +98,13 @@ export class LivePolicy {
     return findUnknownNames(this.compiled, override);
   }
 
+  /** Returns the override that a key has after all others have ended. The key must have one. */
+  lastOverrideOf(key: string): OverrideOptions {
+    let entry = this.compiled.overrides.getAt(key, 0)!;
+    while (entry.next !== undefined) entry = entry.next;
+    return entry.options;
+  }
+
   /** Replaces the overrides of a key. Each applies when the one before it has ended. It freezes them. */
   setOverride(key: string, overrides: readonly OverrideOptions[]): void {
     // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.

@@ -4,7 +4,7 @@
 import type { ResetOptions } from "tidegate";
 import { countedKey, show } from "tidegate/internal/options";
 import { looksLikePattern, validateReset } from "tidegate/internal/service";
-import { runAction } from "tidegate-control";
+import { isBlock, runAction } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
 import type { Edit } from "../../node/changes/edits.ts";
 import { explain } from "../../node/reports/explain.ts";
@@ -89,7 +89,8 @@ async function removeBlockingOverride(
 
   // Nothing but a block is removed, so the caller need not pass a revision.
   const by = { ...call.by, revision: call.by.revision ?? revision };
-  return recordRemoval({ ...call, by }, { kind: "override", policy, key: overrideKey });
+  const target = { kind: "override", policy, key: overrideKey } as const;
+  return recordRemoval({ ...call, by }, target, ({ after }) => isBlock(after));
 }
 
 function endStoredBlock(call: EditCall, key: string, state: Explanation): Promise<ChangeEntry> {

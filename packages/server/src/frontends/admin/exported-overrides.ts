@@ -2,16 +2,8 @@
 // still be right when a temporary change has ended, and it cannot have limits that no longer fit their policy.
 
 import type { Limit, OverrideOptions } from "tidegate";
-import { readLimitId, readPolicyIds } from "tidegate/internal/options";
-import {
-  combineOverrides,
-  endOf,
-  type LivePolicy,
-  type OverrideDefinition,
-  overrideSetBy,
-  type PolicyDefinition,
-  untilOf,
-} from "tidegate-control";
+import { readLimitId } from "tidegate/internal/options";
+import type { LivePolicy } from "tidegate-control";
 import type { Control } from "../../node/changes/control.ts";
 import { overridesAt } from "../../node/reports/pages.ts";
 
@@ -21,54 +13,23 @@ export type ExportedOverride = OverrideOptions & {
 };
 
 /**
- * Lists the overrides in force, but looks through a temporary change to an override that lasts longer. For example, a
+ * Lists the overrides in force, but looks through temporary changes to an override that lasts longer. For example, a
  * key with the plan "pro" that is blocked for an hour is listed with its plan. The block stays in the log of changes.
  */
 export function* listLastingOverrides(
-  control: Control,
+  { policies }: Control,
   name: string,
   nowMs: number,
 ): Generator<ExportedOverride> {
-  const policy = control.policies.byName.get(name);
+  const policy = policies.byName.get(name);
   if (policy === undefined) return;
-  const readUnderlying = createUnderlyingReader(control, policy, nowMs);
 
   for (const override of overridesAt(policy, nowMs)) {
     const { key, until } = override;
-    const change = until === undefined ? undefined : control.policies.findChange(name, key);
-    const isTemporaryChange = change?.kind === "override";
-    if (!isTemporaryChange) {
-      yield override;
-      continue;
-    }
-
-    const underlying = readUnderlying(key);
-    const changeEndMs = endOf(change);
-    const outlastsChange = underlying !== undefined && untilOf(underlying) > changeEndMs;
-    yield outlastsChange ? { ...underlying, isTemporarilyReplaced: true } : override;
+    const isTemporaryChange = until !== undefined && policies.findChange(name, key) !== undefined;
+    const lasting = isTemporaryChange ? policy.lastOverrideOf(key) : override;
+    yield lasting === override ? override : { ...lasting, isTemporarilyReplaced: true };
   }
-}
-
-/** The reader returns what a key would have without the limits or the block that were set at run time. */
-function createUnderlyingReader({ policies, changes }: Control, policy: LivePolicy, nowMs: number) {
-  const { name } = policy;
-  const filePolicy = policies.inFile(name, undefined) as PolicyDefinition | null;
-  const idsInFile = filePolicy ? readPolicyIds(filePolicy) : undefined;
-
-  return (key: string): OverrideOptions | undefined => {
-    // The file's entry refers to limits by their ids in the file. A change of the policy may have given them others.
-    const fileEntry = policies.inFile(name, key) as OverrideDefinition | null;
-    const fromFile = fileEntry
-      ? policy.adaptOverride({ key, ...fileEntry }, { ids: idsInFile })
-      : undefined;
-
-    const planChange = changes.log.inForce({ kind: "plan", policy: name, key }, nowMs);
-    const changedPlan = planChange ? overrideSetBy(planChange) : undefined;
-
-    // The layers of a key are its entry in the file, a changed plan, and changed limits or a block.
-    const noChangedLimits = undefined;
-    return combineOverrides(fromFile, changedPlan, noChangedLimits);
-  };
 }
 
 /**

@@ -3,10 +3,11 @@
 
 import type { OverrideOptions } from "tidegate";
 import { requestError } from "tidegate/internal/options";
-import { defineOverride, isPlanOnly, type LivePolicy } from "tidegate-control";
+import { defineOverride, findReplacedLayer, isPlanOnly, type LivePolicy } from "tidegate-control";
 import { inSlices, mapSteps } from "tidegate-control/base";
 import type { InferOutput } from "valibot";
 import { readQuery } from "../../net/http/read-json.ts";
+import { chooseSlot } from "../../node/changes/slots.ts";
 import { overridesAt, pageOfOverrides } from "../../node/reports/pages.ts";
 import { showOverride } from "../../node/reports/policy-list.ts";
 import type { BatchResult, ChangeEntry, OverridePage } from "../../node/resources.ts";
@@ -77,7 +78,9 @@ export function setOverride(
     const pinned = overrides.pin(override);
     // The log keeps the key apart from the definition.
     const value = defineOverride(pinned);
-    return { kind: isPlanOnly(value) ? "plan" : "override", policy, key, value };
+    const target = { kind: isPlanOnly(value) ? "plan" : "override", policy, key } as const;
+    const layers = call.node.control.policies.layersOf(target);
+    return { ...target, slot: chooseSlot(layers, findReplacedLayer(layers, value)), value };
   });
 }
 

@@ -11,7 +11,9 @@ import { looksLikePattern } from "tidegate/internal/service";
 import {
   type Change,
   type ChangeTarget,
+  endOf,
   isAction,
+  isBlock,
   type LivePolicies,
   type LivePolicy,
   NO_POLICIES,
@@ -19,8 +21,10 @@ import {
   type PolicyDefinition,
   policyAfterChange,
   removedIds,
+  untilOf,
 } from "tidegate-control";
 import { describeUnusedOptions } from "../store/store-settings.ts";
+import { describeLayer, findOtherLayers } from "./change-summary.ts";
 
 /** The new definition. Null removes the change in force. */
 type Value = Change["after"];
@@ -145,7 +149,9 @@ function findKeyCaveat(
   }
 
   const live = policies.byName.get(policy);
-  return live === undefined ? undefined : findPrecedenceCaveat(live, target, value);
+  return live === undefined
+    ? undefined
+    : (findPrecedenceCaveat(live, target, value) ?? findLayerCaveat(policies, target, value));
 }
 
 /** @param added a phrase such as `limit "burst"`. */
@@ -176,6 +182,21 @@ function findPrecedenceCaveat(
     return "not for keys that have a plan or another override of their own";
   }
   return undefined;
+}
+
+/** Names a layer of the key that applies before the new one, or else the one that returns after it. */
+function findLayerCaveat(
+  policies: LivePolicies,
+  target: ChangeTarget,
+  value: OverrideDefinition,
+): string | undefined {
+  const others = findOtherLayers(policies, target);
+  const appliesFirst = (layer: Change) => isBlock(layer.after) || endOf(layer) < untilOf(value);
+  const above = isBlock(value) ? undefined : others.find(appliesFirst);
+  if (above !== undefined) return `only after the end of ${describeLayer(policies, above)}`;
+
+  const below = others.find((layer) => endOf(layer) > untilOf(value));
+  return below && `then the key returns to ${describeLayer(policies, below)}`;
 }
 
 /** Forward auth and Envoy build their keys in fixed forms, so a key of another form never occurs there. */

@@ -12,8 +12,9 @@ export function nothingToRemove(
 ): ProblemError {
   const { policies, changes } = control;
 
+  const hasPlan = changes.log.layersOf({ ...target, kind: "plan" }, nowMs).length > 0;
   let reason: string;
-  if (target.kind === "override" && changes.log.inForce({ ...target, kind: "plan" }, nowMs)) {
+  if (target.kind === "override" && hasPlan) {
     reason = "is only a plan. To remove that, pass plan: true (--plan on the command line)";
   } else if (policies.inFile(target.policy, target.key) === null) {
     reason = "does not exist";

@@ -7,6 +7,7 @@ import {
   type ChangeTarget,
   type LivePolicies,
   type OverrideDefinition,
+  overrideSetBy,
   type PolicyDefinition,
   summarizeEdits,
   summarizeOverride,
@@ -18,10 +19,14 @@ import {
  * @param fallback the definition of the file or the code, which applies again after a removal.
  */
 export function summarizeChange(
-  { policy: name, key, value }: ChangeTarget & { readonly value: Change["after"] },
+  edit: ChangeTarget & { readonly value: Change["after"] },
   fallback: Change["after"],
   policies: LivePolicies,
 ): string {
+  const { policy: name, key, value } = edit;
+  const [next] = value === null ? findOtherLayers(policies, edit) : [];
+  if (next !== undefined) return `removed; the key keeps ${describeLayer(policies, next)}`;
+
   const definition = value ?? fallback;
   if (definition === null) return "removed";
   if ("units" in definition) return summarizeGrant(definition);
@@ -35,6 +40,17 @@ export function summarizeChange(
   if (value !== null) return summary;
 
   return `as in the ${policies.publishedPolicyOf(name) ? "code" : "file"}: ${summary}`;
+}
+
+/** Returns the layers of a key that an edit leaves alone: its other plans, or its other overrides. */
+export function findOtherLayers(policies: LivePolicies, target: ChangeTarget): Change[] {
+  return policies.layersOf(target).filter(({ slot }) => slot !== target.slot);
+}
+
+export function describeLayer(policies: LivePolicies, layer: Change): string {
+  const { policy, revision } = layer;
+  const definition = policies.byName.get(policy)?.definition;
+  return `#${revision}: ${summarizeOverride(overrideSetBy(layer), policy, definition)}`;
 }
 
 function summarizeGrant({ units, limit, periodEnd, period }: Grant): string {

@@ -111,7 +111,7 @@ function draftDefinition(
   const latestChange = log.latest(edit);
   const changeInForce = log.inForce(edit, nowMs);
   const wasSet = changeInForce !== undefined;
-  rejectConflict(log, edit, { last: latestChange, isInForce: wasSet });
+  rejectConflict(log, edit, nowMs);
 
   const inFile = edit.kind === "grant" ? null : policies.inFile(edit.policy, edit.key);
   const withoutChanges = replacesDefinition(edit, inFile) ? inFile : null;
@@ -159,25 +159,29 @@ function replacesDefinition({ kind }: Edit, inFile: Change["after"]): boolean {
 }
 
 /** Optimistic locking: an edit may replace a change only if its author has seen that change. */
-function rejectConflict(
-  log: ChangeLog,
-  { revision, value }: Edit,
-  { last, isInForce }: { last: Change | undefined; isInForce: boolean },
-): void {
+function rejectConflict(log: ChangeLog, edit: Edit, nowMs: number): void {
+  const { revision } = edit;
   if (revision !== undefined && revision > log.revision) {
     const detail = `revision must be at most the current one, ${log.revision}, got ${revision}`;
     throw new ProblemError("conflict", detail, "revision");
   }
-  if (last === undefined) return;
 
-  // Without a revision, an edit may create or remove a definition, but not overwrite one.
-  const isUnseen = revision === undefined ? isInForce && value !== null : last.revision > revision;
-  if (isUnseen) {
+  const unseen = findUnseen(log, edit, nowMs);
+  if (unseen !== undefined) {
     throw conflictWith(
-      last,
-      `To replace it, repeat the request with revision ${last.revision} (--revision on the command line).`,
+      unseen,
+      `To replace it, repeat the request with revision ${unseen.revision} (--revision on the command line).`,
     );
   }
+}
+
+function findUnseen(log: ChangeLog, edit: Edit, nowMs: number): Change | undefined {
+  const { revision, value } = edit;
+  // Without a revision, an edit may create or remove a definition, but not overwrite one.
+  if (revision === undefined) return value === null ? undefined : log.inForce(edit, nowMs);
+
+  const related = [log.latest(edit), ...log.layersOf(edit, nowMs)];
+  return related.find((change) => change !== undefined && change.revision > revision);
 }
 
 function describeCaveat(edit: Edit, policies: LivePolicies): string {

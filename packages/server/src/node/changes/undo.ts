@@ -22,9 +22,9 @@ import type { Edit } from "./edits.ts";
 export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePolicies): Edit {
   requireUndoable(log, change);
 
-  const { id, kind, policy, key, grantId } = change;
+  const { id, kind, policy, key, slot, grantId } = change;
   const previous = findPreviousState(log, change, policies);
-  return { kind, policy, key, grantId, revision: log.revision, undoes: id, ...previous };
+  return { kind, policy, key, slot, grantId, revision: log.revision, undoes: id, ...previous };
 }
 
 /**

@@ -98,7 +98,7 @@ function findPlanUnderBlock(
 ): string | undefined {
   const key = control.policies.hashOverrideKey(policy, givenKey);
   const nowMs = sharedClock.nowMs();
-  const change = control.changes.log.inForce({ kind: "plan", policy, key }, nowMs);
+  const [change] = control.changes.log.layersOf({ kind: "plan", policy, key }, nowMs);
   const changed = change ? overrideSetBy(change) : undefined;
   const assigned = changed ?? (control.policies.inFile(policy, key) as OverrideDefinition | null);
 

@@ -37,15 +37,16 @@ test("a plan is no conflict: it goes below blocks and others' limits, and replac
   assert.deepEqual(await limits(), { ...PROTECTED, raisedByBilling: 5 });
 });
 
-test("limits in a batch conflict with blocks and with another author's limits", async (context) => {
+test("limits in a batch go below a block, and conflict with the file and with another author's limits", async (context) => {
   const { batchAsBilling, limits } = await startWithPlans(context);
 
   const { conflicts } = await batchAsBilling({ set: RAISE_ALL_TO_7 });
 
   assert.deepEqual(await limits(), { ...PROTECTED, raisedByBilling: 7 });
+  assert.equal(conflicts.length, 2);
   assert.match(
     conflicts.map(({ detail }) => detail).join(),
-    /blockedInFile.*file.*blockedByBilling.*blocked.*raisedByGrace.*by Grace: burst of 3/,
+    /blockedInFile.*file.*raisedByGrace.*by Grace: burst of 3/,
   );
 });
 
@@ -58,7 +59,7 @@ test("a batch with a revision from before another author's change is rejected", 
   );
 });
 
-test("a batch removes only plans and its own limits, but with the latest revision replaces all", async (context) => {
+test("a batch removes only plans and its own limits, but with the latest revision replaces all but a changed block", async (context) => {
   const { node, batchAsBilling, limits } = await startWithPlans(context);
   const { revision } = await batchAsBilling({ set: RAISE_ALL_TO_7 });
 
@@ -67,7 +68,7 @@ test("a batch removes only plans and its own limits, but with the latest revisio
   assert.deepEqual(await limits(), { ...PROTECTED, raisedByBilling: 1 });
 
   await batchAsBilling({ set: RAISE_ALL_TO_7, revision: (await node.overrides()).revision });
-  assert.deepEqual(Object.values(await limits()), [7, 7, 7, 7]);
+  assert.deepEqual(Object.values(await limits()), [7, 0, 7, 7]);
 });
 
 test("an ended block in a batch keeps the plan, and lifts a block only with a revision", async (context) => {

@@ -24,10 +24,10 @@ test("an override keeps the count, is recorded, and is undone step by step", asy
 
   assert.partialDeepStrictEqual(raised, { author: "ada", caller: "local", reason: "a test" });
   // The override takes the name of the limit that it replaces, which refills at 1/365d.
-  assert.deepEqual(blocked.before, { limits: [{ ...bucket(150)[0], name: "/365d" }] });
+  assert.deepEqual(raised.after, { limits: [{ ...bucket(150)[0], name: "/365d" }] });
+  assert.equal(blocked.before, null);
   assert.deepEqual(blocked.after, { blocked: true });
 
-  await assert.rejects(node.undo(raised), /409 .* in #2: .* Undo that change first/);
   await node.undo(blocked);
   assert.equal((await node.check("a")).remaining, 48);
 
@@ -49,7 +49,7 @@ test("an override keeps the count, is recorded, and is undone step by step", asy
 
 test("a change never replaces one that its author has not seen", async (context) => {
   const node = await startNode(context);
-  await node.override({ key: "a", blocked: true, author: "ada" });
+  const first = await node.override({ key: "a", limits: bucket(7), author: "ada" });
 
   for (const staleRevision of [{}, { revision: 0 }]) {
     await assert.rejects(
@@ -62,6 +62,10 @@ test("a change never replaces one that its author has not seen", async (context)
     node.override({ key: "a", unlimited: true, revision: 9 }),
     /409 revision must/,
   );
+  await assert.rejects(node.override({ key: "a", blocked: true, revision: 0 }), /409 .* by ada/);
+
+  await node.override({ key: "a", unlimited: true, revision: first.revision });
+  await assert.rejects(node.undo(first), /409 .* in #2: .* Undo that change first/);
   await node.override({ key: "b", unlimited: true, revision: 0 });
 });
 

@@ -73,7 +73,7 @@ export function* diffBatch(batch: Batch, snapshot: Snapshot): Steps<BatchDiff> {
     seenKeys.add(canonicalKey(key));
 
     const { writes, conflict } = diffItem(item, batch, snapshot);
-    for (const { kind, value } of writes) edits.push({ kind, key, value, ...common, revision });
+    for (const write of writes) edits.push({ ...write, key, ...common, revision });
     if (conflict !== undefined) {
       const subject = subjectOf({ kind: "override", policy: batch.policy, key });
       conflicts.push({ key, detail: `${subject} ${conflict}.` });
@@ -104,19 +104,16 @@ function diffItem(item: Item, batch: Batch, snapshot: Snapshot): KeyDiff {
   if (item.list === "remove") return diffRemoval(layers, batch);
 
   const { wanted, path } = item;
-  if (untilOf(wanted) > nowMs) {
-    // pin() names each limit after the policy's limit that it replaces, so that a later edit cannot redirect it.
-    const pinned = policies.byName.get(batch.policy)?.overrides.pin(wanted, path) ?? wanted;
-    const value = defineOverride(pinned);
-    return isPlanOnly(wanted)
-      ? diffPlan(value, layers, batch)
-      : diffLimitsOrBlock(value, layers, batch, nowMs);
-  }
-
   // An entry that has already ended counts as a removal. But ended limits must not take the key's plan away.
+  const hasEnded = untilOf(wanted) <= nowMs;
+  if (hasEnded && isPlanOnly(wanted)) return diffRemoval(layers, batch);
+
+  // pin() names each limit after the policy's limit that it replaces, so that a later edit cannot redirect it.
+  const table = hasEnded ? undefined : policies.byName.get(batch.policy)?.overrides;
+  const value = defineOverride(table?.pin(wanted, path) ?? wanted);
   return isPlanOnly(wanted)
-    ? diffRemoval(layers, batch)
-    : diffLimitsOrBlock(null, layers, batch, nowMs);
+    ? diffPlan(value, layers, batch)
+    : diffLimitsOrBlock(value, layers, batch, nowMs);
 }
 
 function readLayers(
@@ -126,8 +123,8 @@ function readLayers(
 ): KeyLayers {
   return {
     fileEntry: policies.inFile(policy, key) as OverrideDefinition | null,
-    planChange: log.inForce({ kind: "plan", policy, key }, nowMs),
-    overrideChange: log.inForce({ kind: "override", policy, key }, nowMs),
+    plans: log.layersOf({ kind: "plan", policy, key }, nowMs),
+    overrides: log.layersOf({ kind: "override", policy, key }, nowMs),
     source: policies.publishedPolicyOf(policy) === undefined ? "file" : "code",
   };
 }

@@ -1,7 +1,7 @@
 // Changes at run time are stored in a shared log, usually in Redis. If that is down, an operator may still need to
 // block a key at once. So the error says how to make the same edit in the configuration file, which needs no Redis.
 
-import type { LivePolicies } from "tidegate-control";
+import { isBlock, type LivePolicies } from "tidegate-control";
 import { NotStoredError } from "tidegate-control/base";
 import { ProblemError } from "../../../base/problem.ts";
 import type { Edit } from "../../../node/changes/edits.ts";
@@ -42,7 +42,7 @@ function describeRemedy(edit: Edit, { control, servesExamples }: ServiceNode): s
   }
 
   // An earlier change at run time wins over the file, unless the file has a block.
-  if (!isBlock(edit) && policies.hasChange({ kind, policy, key })) return undefined;
+  if (!isBlock(edit.value) && policies.layersOf({ kind, policy, key }).length > 0) return undefined;
 
   // A service that has started without a configuration file serves example policies.
   if (servesExamples) {
@@ -54,7 +54,7 @@ function describeRemedy(edit: Edit, { control, servesExamples }: ServiceNode): s
 
 function describeOverrideRemedy(edit: Edit, policies: LivePolicies): string {
   const lines = [
-    `To ${isBlock(edit) ? "block the key" : "change it"} now, add this to ${FILE_PHRASE}.`,
+    `To ${isBlock(edit.value) ? "block the key" : "change it"} now, add this to ${FILE_PHRASE}.`,
   ];
   const fileHasPolicy = Boolean(policies.inFile(edit.policy, undefined));
   const fileHasKey = Boolean(policies.inFile(edit.policy, edit.key));
@@ -72,8 +72,4 @@ function toYamlLines({ policy, key, value }: Edit): string[] {
     ([name, field]) => `${name}: ${JSON.stringify(field)}`,
   );
   return ["policies:", `  ${policy}:`, "    overrides:", `      - { ${fields.join(", ")} }`];
-}
-
-function isBlock({ key, value }: Edit): boolean {
-  return key !== undefined && value !== null && "blocked" in value;
 }

@@ -1,26 +1,29 @@
 // The rules by which a batch of overrides changes one key.
 //
-// A key has up to three layers, of which a batch edits the upper two:
+// A key has three kinds of layers, of which a batch edits the upper two:
 //
-//   override change   limits or a block, set at run time
-//   plan change       the key's billing plan, set at run time
-//   file entry        from the configuration file, or from an application's code
+//   overrides    limits and blocks, set at run time
+//   plans        the key's billing plans, set at run time
+//   file entry   from the configuration file, or from an application's code
 //
 // As in the log of changes, a definition of null means that a layer is empty or is to be removed.
 
 import { isDeepStrictEqual } from "node:util";
 import {
   type Change,
+  findReplacedLayer,
+  isBlock,
   isBlockedInFileSince,
   isPlanOnly,
   type OverrideDefinition,
   untilOf,
 } from "tidegate-control";
 import type { Authorship } from "../../../node/changes/edits.ts";
+import { chooseSlot } from "../../../node/changes/slots.ts";
 
 export interface KeyLayers {
-  readonly overrideChange: Change | undefined;
-  readonly planChange: Change | undefined;
+  readonly overrides: readonly Change[];
+  readonly plans: readonly Change[];
   readonly fileEntry: OverrideDefinition | null;
   /** Where `fileEntry` is written. */
   readonly source: "code" | "file";
@@ -32,48 +35,48 @@ export interface KeyDiff {
   readonly conflict?: string;
 }
 
-interface LayerWrite {
-  readonly kind: "plan" | "override";
+interface LayerWrite extends Pick<Change, "kind" | "slot"> {
   readonly value: OverrideDefinition | null;
 }
 
-/** Replaces an override from another author, or from the file, only if the request has a revision. */
+/**
+ * Limits replace those of the same author. They replace or cover those of another author, or of the file, only if the
+ * request has a revision. A block touches only another block. A value that has ended removes what it would replace.
+ */
 export function diffLimitsOrBlock(
-  value: OverrideDefinition | null,
-  layers: KeyLayers,
+  value: OverrideDefinition,
+  { overrides, fileEntry, source }: KeyLayers,
   by: Authorship & { readonly revision: number | undefined },
   nowMs: number,
 ): KeyDiff {
-  if (isAlreadySet(layers, value)) return { writes: [] };
+  const hasEnded = untilOf(value) <= nowMs;
+  const rivals = overrides.filter(({ after }) => isBlock(after) === isBlock(value));
+  const current = rivals.length > 0 ? rivals.map(({ after }) => after) : [fileEntry];
+  const isSet = current.some((definition) => isDeepStrictEqual(definition, value));
+  if (hasEnded ? rivals.length === 0 : isSet) return { writes: [] };
 
-  const isReviewed = by.revision !== undefined;
-  const obstacle = findProtectedOverride(layers, by, nowMs);
-  if (isReviewed || obstacle === undefined) return { writes: [{ kind: "override", value }] };
+  const own = rivals.filter((layer) => isReplaceableBy(layer, by));
+  if (by.revision === undefined) {
+    const visible = rivals.filter((layer) => !isHiddenByFileBlock(layer, fileEntry, nowMs));
+    const [first] = visible;
+    const isFileProtected =
+      fileEntry !== null && !isPlanOnly(fileEntry) && (!isBlock(value) || isBlock(fileEntry));
+    if (first === undefined && isFileProtected) return needsReview(describeSource(source));
+    if (first !== undefined && own.length === 0) return needsReview(describeChange(first));
+  }
 
-  const origin =
-    obstacle === "file entry" ? describeSource(layers.source) : describeChange(obstacle);
+  if (hasEnded) return { writes: (own.length > 0 ? own : rivals).map(remove) };
+  const replaced = own.at(-1) ?? findReplacedLayer(rivals, value);
+  const write = { kind: "override", slot: chooseSlot(overrides, replaced), value } as const;
+  return { writes: [...own.slice(0, -1).map(remove), write] };
+}
+
+function needsReview(origin: string): KeyDiff {
   return { writes: [], conflict: `${origin}. To replace it, review it and pass its revision` };
 }
 
-function isAlreadySet(
-  { fileEntry, overrideChange }: KeyLayers,
-  value: OverrideDefinition | null,
-): boolean {
-  if (overrideChange?.after) return isDeepStrictEqual(overrideChange.after, value);
-  // A removal cannot touch the file's entry, so it is complete if there is no change.
-  return value === null || isDeepStrictEqual(fileEntry, value);
-}
-
-/** Returns the override in force, if this author may not replace it without a review. */
-function findProtectedOverride(
-  { fileEntry, overrideChange }: KeyLayers,
-  by: Authorship,
-  nowMs: number,
-): Change | "file entry" | undefined {
-  if (overrideChange !== undefined && !isHiddenByFileBlock(overrideChange, fileEntry, nowMs)) {
-    return isReplaceableBy(overrideChange, by) ? undefined : overrideChange;
-  }
-  return fileEntry === null || isPlanOnly(fileEntry) ? undefined : "file entry";
+function remove({ kind, slot }: Change): LayerWrite {
+  return { kind, slot, value: null };
 }
 
 /** A block that was written to the file after a change wins over that change. */
@@ -87,33 +90,34 @@ function isHiddenByFileBlock(
   );
 }
 
-/** Gives the key only a plan. A block, and limits from another author, stay on top of it. */
+/** Gives the key this plan and no other. A block, and limits from another author, stay on top of it. */
 export function diffPlan(value: OverrideDefinition, layers: KeyLayers, by: Authorship): KeyDiff {
-  const writes = removeOwnOverride(layers, by);
-  const current = layers.planChange?.after ?? layers.fileEntry;
-  if (!isDeepStrictEqual(current, value)) writes.push({ kind: "plan", value });
+  const { plans, fileEntry } = layers;
+  const last = plans.at(-1);
+  const writes = [...removeOwnOverrides(layers, by), ...plans.slice(0, -1).map(remove)];
+  if (!isDeepStrictEqual(last?.after ?? fileEntry, value)) {
+    writes.push({ kind: "plan", slot: last?.slot, value });
+  }
   return { writes };
 }
 
-/** Removes the key's plan, and the limits that this author gave it. */
+/** Removes the key's plans, and the limits that this author gave it. */
 export function diffRemoval(layers: KeyLayers, by: Authorship): KeyDiff {
-  const { fileEntry, planChange, source } = layers;
-  const writes = removeOwnOverride(layers, by);
-  if (planChange !== undefined) writes.push({ kind: "plan", value: null });
+  const { fileEntry, plans, source } = layers;
+  const writes = [...removeOwnOverrides(layers, by), ...plans.map(remove)];
 
   if (fileEntry === null) return { writes };
   return { writes, conflict: `${describeSource(source)}, and stays until you edit the ${source}` };
 }
 
 /** A key that gets a plan, or is removed, loses the limits that the batch's author gave it before. */
-function removeOwnOverride({ overrideChange }: KeyLayers, by: Authorship): LayerWrite[] {
-  const isOwn = overrideChange !== undefined && isReplaceableBy(overrideChange, by);
-  return isOwn ? [{ kind: "override", value: null }] : [];
+function removeOwnOverrides({ overrides }: KeyLayers, by: Authorship): LayerWrite[] {
+  return overrides.filter((layer) => isReplaceableBy(layer, by)).map(remove);
 }
 
 /** Authors may replace their own overrides without a review, but never a block. */
 function isReplaceableBy({ author, caller, after }: Change, by: Authorship): boolean {
-  return author === by.author && caller === by.caller && !(after as OverrideDefinition).blocked;
+  return author === by.author && caller === by.caller && !isBlock(after);
 }
 
 function describeChange({ author, summary, reason }: Change): string {

@@ -7,7 +7,7 @@
 import type { Change, ChangeLog, ChangeTarget, LivePolicies } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { nothingToRemove } from "../../../node/changes/change-errors.ts";
-import { type Authorship, type Edit, toChanges } from "../../../node/changes/edits.ts";
+import { toChanges } from "../../../node/changes/edits.ts";
 import { showChange } from "../../../node/changes/past-changes.ts";
 import type { RecentBatch } from "../../../node/changes/recent-batches.ts";
 import type { BatchResult, ChangeEntry } from "../../../node/resources.ts";
@@ -44,12 +44,29 @@ export async function recordBatch(call: EditCall, batch: Batch): Promise<BatchRe
 }
 
 /**
- * Removes the change of a policy or key, so that the configuration file applies again. If there is none, the call
- * fails, but the removal is still remembered: this node may only lack that change so far.
+ * Removes the change of a policy, or the first layer of a key, so that the next layer or the configuration file applies
+ * again. If there is none, the call fails, but the removal is still remembered: this node may only lack that change.
+ * @param isMeant restricts the layers that may be removed.
  */
-export async function recordRemoval(call: EditCall, target: ChangeTarget): Promise<ChangeEntry> {
-  const request = toRepeatableRemoval({ ...target, value: null, ...call.by });
+export async function recordRemoval(
+  call: EditCall,
+  target: ChangeTarget,
+  isMeant = (_layer: Change) => true,
+): Promise<ChangeEntry> {
+  const edit = { ...target, value: null, ...call.by };
+  // A repeat must not go on to the next layer, so it keeps to the slot of the first removal.
+  let slot: Change["slot"];
+  const request: RepeatableRequest = {
+    bytes: JSON.stringify(edit).length + OBJECT_BYTES,
+    *buildEdits(log, nowMs) {
+      // Pause once, as a batch does before each key, so that checks can run.
+      yield;
+      const layer = log.inForce({ ...target, slot }, nowMs);
+      return layer !== undefined && isMeant(layer) ? [{ ...edit, slot }] : [];
+    },
+  };
   const { stored } = await storeAndRemember(call, request, function* (log) {
+    slot = log.layersOf(target, sharedNowMs(call)).find(isMeant)?.slot;
     return { edits: yield* request.buildEdits(log, sharedNowMs(call)), conflicts: [] };
   });
 
@@ -92,17 +109,6 @@ function toRepeatableBatch(batch: Batch, policies: LivePolicies): RepeatableRequ
       const restored: Batch = JSON.parse(new TextDecoder().decode(json));
       const { edits } = yield* diffBatch(restored, { log, policies, nowMs });
       return edits;
-    },
-  };
-}
-
-function toRepeatableRemoval(edit: Edit & Authorship): RepeatableRequest {
-  return {
-    bytes: JSON.stringify(edit).length + OBJECT_BYTES,
-    *buildEdits(log, nowMs) {
-      // Pause once, as a batch does before each key, so that checks can run.
-      yield;
-      return log.inForce(edit, nowMs) ? [edit] : [];
     },
   };
 }

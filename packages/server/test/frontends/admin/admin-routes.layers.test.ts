@@ -1,0 +1,145 @@
+// The plans, limits and blocks of a key are layers, which do not erase each other. The policy "api" of start() has a
+// limit of 1, and the plans "pro" with 5 and "team" with 9. `limitOf(key)` is 0 for a blocked key.
+
+import assert from "node:assert/strict";
+import { eventually } from "tidegate-test-support/eventually";
+import { describe, type TestContext, test } from "vitest";
+import { onPlan, start } from "./many-support.ts";
+import { bucket } from "./support.ts";
+
+/** Its `set` changes the key "a" and confirms no revision, so it fails if it would replace a change. */
+async function startWithKey(context: TestContext, ...options: [policy?: object]) {
+  const node = await start(context, ...options);
+  return {
+    ...node,
+    set: (fields: object) => node.override({ key: "a", ...fields }),
+    remove: () => node.call("DELETE", "/policies/api/overrides", { key: "a" }),
+    unblock: (key = "a") => node.call("POST", "/policies/api/unblock", { key }),
+    async expectAfter(ms: number, limit: number) {
+      node.timers.advance(ms);
+      await eventually(async () => assert.equal(await node.limitOf("a"), limit));
+    },
+  };
+}
+
+describe("a temporary change", () => {
+  for (const [name, standing, temporary, limits] of [
+    ["a raise over a raise", { limits: bucket(20) }, { limits: bucket(50) }, [50, 20]],
+    ["a raise over a plan", { plan: "pro" }, { limits: bucket(50) }, [50, 5]],
+    ["a plan over a plan", { plan: "pro" }, { plan: "team" }, [9, 5]],
+    ["a block over a raise", { limits: bucket(20) }, { blocked: true }, [0, 20]],
+  ] as const) {
+    test(`ends, and the standing one returns: ${name}`, async (context) => {
+      const node = await startWithKey(context);
+      await node.set(standing);
+
+      await node.set({ ...temporary, for: "1m" });
+
+      assert.equal(await node.limitOf("a"), limits[0]);
+      await node.expectAfter(61_000, limits[1]);
+    });
+  }
+
+  test("covers a longer one, and says what returns", async (context) => {
+    const node = await startWithKey(context);
+    await node.set({ limits: bucket(20) });
+    await node.set({ limits: bucket(30), for: "2m" });
+
+    const change = await node.set({ limits: bucket(50), for: "1m" });
+
+    assert.equal(change.kind, "override");
+    assert.match(change.summary, /then the key returns to #2: burst of 30/);
+    assert.equal(await node.limitOf("a"), 50);
+    assert.match(await node.call<string>("GET", "/policies?format=yaml"), /capacity: 20/);
+    await node.expectAfter(61_000, 30);
+    await node.expectAfter(61_000, 20);
+  });
+
+  test("keeps the other limits of the standing one meanwhile", async (context) => {
+    const named = (name: string, capacity: number) => ({ ...bucket(capacity)[0], name });
+    const node = await startWithKey(context, { limits: [named("x", 1), named("y", 2)], plans: {} });
+    await node.set({ limits: [named("x", 10), named("y", 20)] });
+
+    await node.set({ limits: [named("x", 50)], for: "2h" });
+
+    const { limits } = await node.explain({ policy: "api", key: "a" });
+    assert.deepEqual(
+      limits.map(({ limit }) => limit),
+      [50, 20],
+    );
+  });
+
+  test("with the same limits gives the standing one an end, after a confirmation", async (context) => {
+    const node = await startWithKey(context);
+    const { revision } = await node.set({ limits: bucket(20) });
+
+    await assert.rejects(node.set({ limits: bucket(20), for: "1m" }), /409/);
+    await node.set({ limits: bucket(20), for: "1m", revision });
+
+    await node.expectAfter(61_000, 1);
+  });
+
+  test("is removed and undone without the standing one", async (context) => {
+    const node = await startWithKey(context);
+    await node.set({ limits: bucket(20) });
+    await node.undo(await node.set({ limits: bucket(50), for: "2h" }));
+    assert.equal(await node.limitOf("a"), 20);
+    await node.set({ limits: bucket(60), for: "2h" });
+
+    const removal = await node.remove();
+    assert.match(removal.summary, /^removed; the key keeps #1: burst of 20/);
+    assert.equal(await node.limitOf("a"), 20);
+
+    await node.undo(removal);
+    assert.equal(await node.limitOf("a"), 60);
+  });
+
+  test("is rejected once the key has eight layers", async (context) => {
+    const node = await startWithKey(context);
+    const setForHours = (hours: number) => node.set({ limits: bucket(hours), for: `${hours}h` });
+    for (let hours = 9; hours > 1; hours -= 1) await setForHours(hours);
+
+    await assert.rejects(setForHours(1), /409 .*has 8 layers/);
+  });
+});
+
+describe("a block", () => {
+  test("stays if the key gets limits, which apply after the unblock", async (context) => {
+    const node = await startWithKey(context);
+    const { revision } = await node.set({ blocked: true });
+
+    const raise = await node.set({ limits: bucket(20), revision });
+    assert.match(raise.summary, /only after the end of #1: blocked/);
+    assert.equal(await node.limitOf("a"), 0);
+
+    await node.unblock();
+    assert.equal(await node.limitOf("a"), 20);
+  });
+
+  test("stays through a batch, even one with a revision", async (context) => {
+    const node = await startWithKey(context);
+    const sync = (capacity: number, revision?: number) =>
+      node.batch({ set: [{ key: "a", limits: bucket(capacity) }], author: "billing", revision });
+    await sync(20);
+    const { revision } = await node.set({ blocked: true });
+
+    assert.partialDeepStrictEqual(await sync(30, revision), { changed: 1, conflicts: [] });
+    assert.equal(await node.limitOf("a"), 0);
+
+    await node.unblock();
+    assert.equal(await node.limitOf("a"), 30);
+  });
+});
+
+test("a batch updates its own limits below another author's raise, and replaces all plans", async (context) => {
+  const node = await startWithKey(context);
+  const sync = (set: object[]) => node.batch({ set, author: "billing" });
+  await sync([{ key: "a", limits: bucket(20) }, ...onPlan("pro", ["b"])]);
+  await node.set({ limits: bucket(50), for: "1m" });
+  await node.override({ key: "b", plan: "team", for: "1m" });
+
+  await sync([{ key: "a", limits: bucket(30) }, ...onPlan("pro", ["b"])]);
+
+  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [50, 5]);
+  await node.expectAfter(61_000, 30);
+});
