@@ -19,7 +19,6 @@ export { ChangeLog } from "./changes/change-log.ts";
 export {
   defineOverride,
   defineWithOverrides,
-  isPlanOnly,
   type OverrideDefinition,
   type PolicyDefinition,
   untilOf,
@@ -33,7 +32,6 @@ export {
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export {
-  combineOverrides,
   findReplacedLayer,
   isBlock,
   isBlockedInFileSince,

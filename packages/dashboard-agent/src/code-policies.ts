@@ -8,7 +8,9 @@ import type { LivePolicies, Publication } from "tidegate-control";
 type PublishedCode = Pick<Publication, "policies" | "setsOverrides">;
 
 export class CodePolicies implements PolicyEditor {
-  /** The policies as the code alone would have them. They validate and keep each edit, but decide no request. */
+  /** The policies that decide requests. */
+  readonly #inForce: PolicyEntries;
+  /** The policies as the code has them. Each is the very one in force, unless an operator has edited it. */
   readonly #code: PolicyEntries;
   /** The policies whose requests have carried a grant. The limiter adds to it. */
   readonly #withCarriedGrants: ReadonlySet<string>;
@@ -20,6 +22,7 @@ export class CodePolicies implements PolicyEditor {
   #published: PublishedCode | undefined;
 
   constructor(entries: PolicyEntries, live: LivePolicies) {
+    this.#inForce = entries;
     this.#code = entries.copy();
     this.#withCarriedGrants = entries.targets.policiesWithCarriedGrants;
     this.#live = live;
@@ -47,9 +50,10 @@ export class CodePolicies implements PolicyEditor {
   }
 
   setOverride(name: string, key: string, overrides: readonly KeyOverride[], dryRun: boolean): void {
-    this.#code.setOverride(name, key, overrides, dryRun);
+    const isEdited = this.#live.byName.get(name)?.change !== undefined;
+    (isEdited ? this.#code : this.#inForce).setOverride(name, key, overrides, dryRun);
     if (dryRun) return;
-    this.#live.updateCode(name, key);
+    this.#live.copyFromCode(name, key);
     this.#noteKeyLimits(name);
   }
 
@@ -68,11 +72,11 @@ export class CodePolicies implements PolicyEditor {
 
   /** Puts a policy of the code in force, under the operator's changes. */
   #apply(name: string): void {
-    const table = this.#code.named(name)!.overrides!;
-    this.#live.setCode(name, this.#optionsOf(name), table);
-    for (const { isOption } of table.entries()) {
+    const { compiled } = this.#code.named(name)!;
+    this.#live.setCode(name, this.#optionsOf(name), compiled);
+    for (const [first] of compiled.overrides.written()) {
       // An override is either in the policy's options, or from setOverride().
-      if (!isOption) this.#noteKeyLimits(name);
+      if (!first!.isOption) this.#noteKeyLimits(name);
     }
     this.#published = undefined;
   }

@@ -181,7 +181,32 @@ describe("an operator's change wins over the application's code", CONCURRENTLY_W
     await waitForLimit(limiter, "b:eve", 0);
     assert.equal(limitOf(limiter, "a:admin"), 50);
     assert.equal(limitOf(limiter, "b:admin"), 0);
-    assert.equal(limitOf(limiter, "b:ada:admin"), 7);
+    assert.equal(limitOf(limiter, "b:ada:admin"), 0);
+  });
+
+  test("the code's override combines with an operator's plan, and survives an edit and its undo", async (t) => {
+    const { join, admin, setOverride, undo } = await setUp(t);
+    const limiter = await join();
+    limiter.setOverride("api", "bob", { limits: upTo(7) });
+    const plan = await setOverride("ada", { plan: "pro" });
+    await waitForLimit(limiter, "ada", 50);
+    limiter.setOverride("api", "ada", { limits: upTo(8) });
+    assert.equal((await limiter.peek({ policy: "api", key: "ada" })).plan, "pro");
+
+    const edit = await admin.call("PUT", "/policies/api", {
+      definition: { ...api, limits: upTo(30) },
+    });
+    await waitForLimit(limiter, "eve", 30);
+    limiter.setOverride("api", "cy", { limits: upTo(9) });
+    const limits = () => ["bob", "ada", "cy"].map((key) => limitOf(limiter, key));
+    assert.deepEqual(limits(), [7, 8, 9]);
+
+    await undo(plan);
+    await undo(edit);
+    await waitForLimit(limiter, "eve", 5);
+    assert.deepEqual(limits(), [7, 8, 9]);
+    limiter.setOverride("api", "ada", undefined);
+    assert.equal(limitOf(limiter, "ada"), 5);
   });
 
   test("a changed policy outlives a hot reload, until it is reverted", async (t) => {

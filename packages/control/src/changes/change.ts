@@ -80,6 +80,8 @@ interface ChangeContext {
   readonly adds?: readonly string[] | undefined;
   /** For an override with limits: the ids of the limits of its policy. */
   readonly ids?: PolicyIds | undefined;
+  /** For a block: whether it wins over all more specific overrides. Those that version 0.1 has written do not. */
+  readonly blocksAll?: boolean | undefined;
 }
 
 /** The subject of a change. Each plan and each other override of a key is a target, which changes independently. */

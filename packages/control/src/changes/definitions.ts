@@ -30,11 +30,6 @@ export function defineOverride({
   return { ...(plan && { plan }), ...(limits && { limits }), ...(only && { only }), ...end };
 }
 
-/** Whether an override only assigns a plan, as a row of an `overridesFile` does. */
-export function isPlanOnly({ plan, limits }: Pick<OverrideOptions, "plan" | "limits">): boolean {
-  return plan !== undefined && limits === undefined;
-}
-
 /** Returns the end of an override, in milliseconds since the epoch. */
 export function untilOf({ until }: Pick<OverrideOptions, "until">): number {
   return toMs(until ?? Number.POSITIVE_INFINITY);

@@ -28,8 +28,8 @@ export interface FilePolicy {
   readonly overrides: LargeMap<OverrideOptions>;
   /** Equal for policies with the same meaning. */
   readonly digest: string;
-  /** The live table of the application's overrides: those above, together with those of setOverride(). */
-  readonly code?: CompiledPolicy["overrides"];
+  /** As the application has compiled it. Its table has the overrides above, and those of setOverride(). */
+  readonly code?: CompiledPolicy;
   /** What the application has published. */
   readonly published?: { readonly options: PolicyOptions; readonly region: string };
 }

@@ -3,9 +3,10 @@
 // in the code of an application.
 
 import { isDeepStrictEqual } from "node:util";
+import { isPlanOnly } from "tidegate/internal/options";
 import { applyEdits } from "./apply-edits.ts";
 import type { Change, ChangeValue } from "./change.ts";
-import { isPlanOnly, type OverrideDefinition } from "./definitions.ts";
+import type { OverrideDefinition } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy, isFromApplication } from "./file-policies.ts";
 import { type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
 

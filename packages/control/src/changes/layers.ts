@@ -1,27 +1,15 @@
 // The rules by which changes at run time take precedence over the configuration file. Here, "the file" also stands for
 // the code of an application that defines policies.
 //
-// The override of a key has two independent parts:
-// - its plan, such as "pro";
-// - an exception to that plan: a block, `unlimited`, or limits of its own.
-//
-// Each part comes from a change, or else from the file. So a temporary exception does not remove the plan, and a new
-// plan does not lift a block.
-//
-// Changes can give a key several plans and several exceptions, its layers. A block comes first. Of the others, the one
-// that ends first applies, so a standing raise returns after a raise for two hours.
+// Changes can give a key several plans and several other overrides, its layers. A block comes first. Of the others, the
+// one that ends first applies, so a standing raise returns after a raise for two hours. The library's
+// override-layers.ts combines them with the key's override in the file.
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
-import { readLimitId, validateLimit } from "tidegate/internal/options";
 import { applyEdits } from "./apply-edits.ts";
 import { type Change, type ChangeTarget, type ChangeValue, endOf, inOrder } from "./change.ts";
-import {
-  isPlanOnly,
-  type OverrideDefinition,
-  type PolicyDefinition,
-  untilOf,
-} from "./definitions.ts";
+import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./definitions.ts";
 import { digestOf } from "./file-policies.ts";
 
 export function isBlock(value: Change["before"]): boolean {
@@ -49,44 +37,6 @@ export function findReplacedLayer(
   const hasSameEffect = isDeepStrictEqual({ ...first?.after, until: "" }, { ...value, until: "" });
   const outlasted = rivals.findLast((layer) => endOf(layer) <= untilOf(value));
   return outlasted ?? (hasSameEffect ? first : undefined);
-}
-
-/** Puts an exception on top of one that lasts longer. The limits that it does not replace stay in force. */
-export function coverException(upper: OverrideOptions, lower: OverrideOptions): OverrideOptions {
-  const standsAlone = upper.only || upper.plan !== undefined;
-  if (upper.limits === undefined || lower.limits === undefined || standsAlone) return upper;
-
-  const limits = [...lower.limits, ...upper.limits].flatMap(validateLimit);
-  const byId = new Map(limits.map((limit) => [readLimitId(limit), limit]));
-  return { ...lower, ...upper, limits: [...byId.values()] };
-}
-
-/** Returns the override in force for a key. */
-export function combineOverrides(
-  inFile: OverrideOptions | undefined,
-  changedPlan: OverrideOptions | undefined,
-  changedException: OverrideOptions | undefined,
-): OverrideOptions | undefined {
-  if (changedException !== undefined) {
-    const namesPlan = changedException.plan !== undefined;
-    return namesPlan ? changedException : addPlan(changedException, changedPlan ?? inFile);
-  }
-  if (changedPlan === undefined) return inFile;
-
-  const hasExceptionInFile = inFile !== undefined && !isPlanOnly(inFile);
-  return hasExceptionInFile ? addPlan(inFile, changedPlan) : changedPlan;
-}
-
-/** Puts an exception on top of a plan. */
-function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined): OverrideOptions {
-  // No limit of a plan remains under a block, under `unlimited`, or under limits that are marked `only`.
-  const replacesAllLimits = exception.limits === undefined || exception.only;
-  if (base?.plan === undefined || replacesAllLimits) return exception;
-
-  // The combination ends with the earlier of the two.
-  const combined = { ...exception, plan: base.plan };
-  const { until } = untilOf(base) < untilOf(exception) ? base : exception;
-  return until === undefined ? combined : { ...combined, until };
 }
 
 /**

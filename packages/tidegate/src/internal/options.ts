@@ -79,6 +79,12 @@ export {
   type PolicyIds,
   readPolicyIds,
 } from "../policy/overrides/followed-limits.ts";
+export {
+  combineOverrides,
+  type FitsPolicy,
+  isPlanOnly,
+  type OverrideLayer,
+} from "../policy/overrides/override-layers.ts";
 export { effectText, validateOverride } from "../policy/overrides/overrides.ts";
 export { writtenLimits } from "../policy/overrides/written-limits.ts";
 export { createPolicy } from "../policy/policy.ts";

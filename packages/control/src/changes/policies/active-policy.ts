@@ -1,22 +1,15 @@
 // Keeps the overrides of one version of a policy up to date, as changes arrive and expire. If the definition of the
 // policy changes, policy-build.ts creates a new ActivePolicy instead.
-//
-// The policy is written in the file or in an application's code. On top of that, an operator can change two things for
-// a key: its plan, and an exception such as a block or a higher limit.
 
 import type { Steps } from "../../base/slices.ts";
 import { endOf } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
 import type { ChangeProblems } from "../change-problems.ts";
-import { untilOf } from "../definitions.ts";
-import { type FilePolicy, isFromApplication } from "../file-policies.ts";
+import type { FilePolicy } from "../file-policies.ts";
 import { overriddenKeys } from "../layers.ts";
 import type { PolicyRules } from "../policy-rules.ts";
-import { findKeyChanges, type OverrideScope, resolveOverrides } from "./key-overrides.ts";
+import { applyKeyChanges, type OverrideScope, US_PER_MS } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
-
-/** The limiter's times are in microseconds. */
-const US_PER_MS = 1_000;
 
 /** LivePolicy holds the compiled limits and overrides. This class decides which overrides it gets, and when. */
 export class ActivePolicy implements OverrideScope {
@@ -35,14 +28,9 @@ export class ActivePolicy implements OverrideScope {
     const active = new ActivePolicy(scope, nowMs);
     const hasher = scope.rules.hashers?.get(active.name);
     if (hasher !== undefined) scope.policy.compiled.overrides.alias = hasher.alias;
+    // The table of an application's code outlives this object, and may have changes that the log has dropped since.
+    yield* active.update(scope.policy.overrides.changedKeys());
     yield* active.#updateChangedKeys();
-    yield* active.update(keysOverriddenInCode(scope.file));
-
-    if (isFromApplication(scope.file)) {
-      scope.policy.setPrecedenceRule((pattern, key, nowUs) =>
-        active.#losesToWiderBlock(pattern, key, nowUs),
-      );
-    }
     return active;
   }
 
@@ -71,14 +59,10 @@ export class ActivePolicy implements OverrideScope {
   *update(keys: Iterable<string>): Steps {
     const nowMs = this.#nowMs();
     for (const key of keys) {
-      this.problems.clear(key);
-      const overrides = resolveOverrides(this, key, nowMs);
-      this.policy.setOverride(key, overrides);
-
-      for (const override of overrides) this.#expectEnd(untilOf(override));
       // A rejected change ends too, and so does its problem.
-      const { plans, exceptions } = findKeyChanges(this, key, nowMs);
-      for (const change of [...plans, ...exceptions]) this.#expectEnd(endOf(change));
+      for (const change of applyKeyChanges(this, key, nowMs)) this.#expectEnd(endOf(change));
+      for (const { untilUs } of this.policy.overrides.chainOf(key))
+        this.#expectEnd(untilUs / US_PER_MS);
       yield;
     }
   }
@@ -122,32 +106,4 @@ export class ActivePolicy implements OverrideScope {
   #expectEnd(ms: number): void {
     this.#nextEndMs = Math.min(this.#nextEndMs, ms);
   }
-
-  /**
-   * Whether an override from the code must give way to an operator's block of a wider pattern. Normally the most
-   * specific override wins, so the code's limit for "user:ada" would beat a block of "user:*".
-   */
-  #losesToWiderBlock(pattern: string, key: string, nowUs: number): boolean {
-    const nowMs = nowUs / US_PER_MS;
-    const isBlockedByOperator = this.policy.compiled.overrides.someMatch(
-      key,
-      (match) =>
-        match.blocked === true &&
-        match.key !== pattern &&
-        findKeyChanges(this, match.key, nowMs).exceptions.length > 0,
-    );
-    if (!isBlockedByOperator) return false;
-
-    // If the operator has changed the specific override too, that is a deliberate exception.
-    const { plans, exceptions } = findKeyChanges(this, pattern, nowMs);
-    return plans.length + exceptions.length === 0;
-  }
-}
-
-/** Returns the keys for which an application's code has an override, or had one in its options. */
-function* keysOverriddenInCode(file: FilePolicy | undefined): Generator<string> {
-  if (file?.code === undefined) return;
-  // setOverride() may have removed these.
-  for (const { key } of file.overrides.values()) yield key;
-  for (const { options } of file.code.entries()) yield options.key;
 }

@@ -65,6 +65,6 @@ function* writtenOverrides({ code, overrides }: FilePolicy): Generator<OverrideO
   if (code === undefined) {
     yield* overrides.values();
   } else {
-    for (const { options } of code.entries()) yield options;
+    for (const [first] of code.overrides.written()) yield first!.options;
   }
 }

@@ -6,10 +6,9 @@
 //
 //   setFile()        a service, from its configuration file
 //   setPublished()   a service, from what applications have published
-//   setCode()        an application, from its own code; updateCode() and deleteCode() follow its edits
+//   setCode()        an application, from its own code; copyFromCode() and deleteCode() follow its edits
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
-import { canonicalKey } from "tidegate/internal/options";
 import { atOnce, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
@@ -24,7 +23,6 @@ import {
 } from "../file-policies.ts";
 import type { KeyForm, KeyHasher, PolicyRules } from "../policy-rules.ts";
 import type { Problems } from "../problems.ts";
-import { findKeyChanges, fitsPolicy } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { type PolicySet, PolicyTable, type PolicyTableOptions } from "./policy-table.ts";
 import { PolicyUpdater, type PolicyUpdaterOptions } from "./policy-updater.ts";
@@ -141,16 +139,8 @@ export class LivePolicies {
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
   findChange(policy: string, key: string): Change | undefined {
-    const build = this.#table.builds.get(policy);
-    if (build?.policy === undefined) return undefined;
-
-    // Unless a change has affected it, the override in force is the very object that the file has.
-    const written = build.file?.overrides.get(canonicalKey(key));
-    const isFromFile = build.policy.overrides.get(key) === written;
-    if (isFromFile) return undefined;
-
-    const { plans, exceptions } = findKeyChanges(build, key, this.#clock.nowMs());
-    return exceptions[0] ?? plans[0];
+    const [first] = this.byName.get(policy)?.overrides.chainOf(key) ?? [];
+    return first?.layer?.change as Change | undefined;
   }
 
   /** See PolicyUpdater.validate(). */
@@ -222,19 +212,19 @@ export class LivePolicies {
     this.#rebuildCode(name, { ...atOnce(indexPolicy(name, options)), code });
   }
 
-  /** Call it when the code has changed the override of a key. */
-  updateCode(name: string, key: string): void {
-    const build = this.#table.builds.get(name);
-    if (build?.policy === undefined) return;
-
-    // If a run-time change conflicts with this override, rebuild the policy, which rejects that change.
-    const override = build.file?.code?.get(key);
-    const hasConflict = override !== undefined && !fitsPolicy(build, override);
-    if (hasConflict) this.#rebuildCode(name, build.file);
-    else atOnce(build.update([key]));
-
+  /** Call it when the code has changed the override of a key. Does nothing if the code's own policy is in force. */
+  copyFromCode(name: string, key: string): void {
     // A build in progress may have passed this key already.
-    this.#queue.repeatIfBusy(() => this.updateCode(name, key));
+    this.#queue.finishRunning();
+    const build = this.#table.builds.get(name);
+    if (build?.policy?.change === undefined) return;
+
+    try {
+      build.policy.copyFromCode(build.file!, key);
+    } catch {
+      // The operator's edit of the policy conflicts with this override. A new build rejects that edit.
+      this.#rebuildCode(name, build.file);
+    }
   }
 
   /** @throws TidegateError as Limiter.deletePolicy(). */

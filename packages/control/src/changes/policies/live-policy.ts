@@ -3,7 +3,12 @@
 
 import type { CoordinationName, OnStoreFailure, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
-import { type CompiledPolicy, followLimits } from "tidegate/internal/options";
+import {
+  type CompiledPolicy,
+  type FitsPolicy,
+  followLimits,
+  type OverrideLayer,
+} from "tidegate/internal/options";
 import type { Steps } from "../../base/slices.ts";
 import type { Change } from "../change.ts";
 import type { PolicyDefinition } from "../definitions.ts";
@@ -19,10 +24,8 @@ export class LivePolicy {
   readonly change: Change | undefined;
   readonly coordination: CoordinationName;
   readonly compiled: CompiledPolicy;
-  /** A read-only view of the limiter's overrides. Change them with setOverride(). */
-  readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries" | "pin" | "ids">;
-  /** Whether an override has, or had, a soft limit. */
-  hasSoftOverride = false;
+  /** A read-only view of the limiter's overrides. */
+  readonly overrides: Omit<CompiledPolicy["overrides"], "fill" | "set" | "setLayers">;
   /** The limiter's table of policies. Undefined until this policy is in force there. */
   #limiterEntries: PolicyEntries | undefined;
 
@@ -45,19 +48,28 @@ export class LivePolicy {
   }
 
   *addOverridesOf(file: FilePolicy | undefined): Steps {
-    if (file === undefined) return;
+    if (file === undefined || file.code === this.compiled) return;
 
-    // A change must fit the overrides of an application's code. They are only checked here; ActivePolicy sets them.
-    if (this.change !== undefined && file.code !== undefined) {
-      for (const { options } of file.code.entries()) {
-        this.compiled.overrides.check(options.key, [this.adaptOverride(options, file)]);
+    if (file.code !== undefined) {
+      for (const [first] of file.code.overrides.written()) {
+        this.copyFromCode(file, first!.options.key);
         yield;
       }
+      return;
     }
     for (const override of file.overrides.values()) {
-      this.setOverride(override.key, [this.adaptOverride(override, file)]);
+      // The limiter would copy an override that is not frozen.
+      const adapted = Object.freeze(this.adaptOverride(override, file));
+      this.compiled.overrides.set(override.key, [adapted]);
       yield;
     }
+  }
+
+  /** Gives a key the overrides that it has in an application's code, whose policy an operator has edited. */
+  copyFromCode(file: FilePolicy, key: string): void {
+    const written = file.code!.overrides.writtenOf(key);
+    const adapted = written.map(({ options }) => this.adaptOverride(options, file));
+    this.#edit(key, () => this.compiled.overrides.set(key, adapted));
   }
 
   /**
@@ -98,35 +110,21 @@ export class LivePolicy {
     return findUnknownNames(this.compiled, override);
   }
 
-  /** Returns the override that a key has after all others have ended. The key must have one. */
-  lastOverrideOf(key: string): OverrideOptions {
-    let entry = this.compiled.overrides.getAt(key, 0)!;
-    while (entry.next !== undefined) entry = entry.next;
-    return entry.options;
-  }
-
-  /** Replaces the overrides of a key. Each applies when the one before it has ended. It freezes them. */
-  setOverride(key: string, overrides: readonly OverrideOptions[]): void {
-    // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
-    for (const override of overrides) Object.freeze(override);
-    // Before the policy is in force, only its own table changes. After that, the limiter must learn of each change.
-    if (this.#limiterEntries === undefined) this.compiled.overrides.set(key, overrides);
-    else this.#limiterEntries.setPinned(this.name, key, overrides);
-
-    for (const { limits } of overrides) {
-      if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
-    }
-  }
-
-  /** Sets the test by which the override of a pattern gives way to a less specific one. */
-  setPrecedenceRule(yields: (pattern: string, key: string, nowUs: number) => boolean): void {
-    this.compiled.overrides.yields = yields;
+  /** See OverrideTable.setLayers(). */
+  setLayers(key: string, layers: readonly OverrideLayer[], nowUs: number, fits: FitsPolicy): void {
+    this.#edit(key, () => this.compiled.overrides.setLayers(key, layers, nowUs, fits));
   }
 
   /** Replaces the limiter's policy of this name, with all its overrides at once. */
   putInForce(entries: PolicyEntries): void {
     entries.setCompiled(this.name, this.compiled);
     this.#limiterEntries = entries;
+  }
+
+  /** Once the policy is in force, the limiter must learn of each edit of its overrides. */
+  #edit(key: string, edit: () => void): void {
+    if (this.#limiterEntries === undefined) edit();
+    else this.#limiterEntries.editOverrides(this.name, key, edit);
   }
 
   #checkFrontendsWith(rules: PolicyRules, overrides: readonly OverrideOptions[]): void {

@@ -33,6 +33,11 @@ export function compilerFor(node: CompilerOptions): LivePolicyFactory {
     const { region = "" } = file?.published ?? node.configuration;
     const { coordination = node.defaultCoordination } = definition;
     const fields = { name, definition, change, coordination };
+    // Unless an operator has edited it, the policy of the code stays in force, and so does its table of overrides.
+    if (file?.code !== undefined && definition === file.definition) {
+      return new LivePolicy({ ...fields, compiled: file.code });
+    }
+
     // The policy of an application has the same timeout in its process and in the service that shows it.
     const defaultTimeoutMs = isFromApplication(file) ? APPLICATION_TIMEOUT_MS : undefined;
     // Clients follow `onStoreFailure` under every coordination, so that option must not be rejected as useless.

@@ -97,7 +97,7 @@ export class PolicyTable {
     this.#options.telemetry.setPolicy(name, {
       ...facts,
       onStoreFailure: policy.storeSettings.onStoreFailure,
-      soft: facts.soft || policy.hasSoftOverride,
+      soft: facts.soft || policy.overrides.hasSoftLimit,
       isPublished: file?.published !== undefined,
     });
   }

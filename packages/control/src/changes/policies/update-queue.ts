@@ -2,10 +2,7 @@
 // an application's code cannot wait, because calls such as setPolicy() are synchronous.
 //
 // Such an edit may come while an update is paused between two slices. That update has read the old state, and would
-// overwrite the edit when it resumes. There are two remedies:
-//
-//   runNow()         finishes the paused update first. It suits rare edits, such as a new policy.
-//   repeatIfBusy()   makes the edit again after the update. It suits frequent ones, such as the override of one key.
+// overwrite the edit when it resumes. So the edit finishes that update first.
 
 import { createQueue } from "../../base/queue.ts";
 import { atOnce, inSlices, type Steps, type TickTimers } from "../../base/slices.ts";
@@ -48,16 +45,16 @@ export class UpdateQueue {
 
   /** Runs an edit at once, ahead of the updates that wait. */
   runNow(edit: () => void): void {
-    // This exhausts the generator, so the next slice of run() finds it done, and resolves.
-    if (this.#running !== undefined) atOnce(this.#running);
+    this.finishRunning();
     edit();
     // The edit needs a call of `updated` too, in order with the other updates.
     this.run(noSteps());
   }
 
-  /** Call it after an edit that is safe to repeat. If an update is paused, the edit is queued again. */
-  repeatIfBusy(edit: () => void): void {
-    if (this.#running !== undefined) this.#queue(async () => edit());
+  /** Runs the rest of a paused update at once. */
+  finishRunning(): void {
+    // This exhausts the generator, so the next slice of run() finds it done, and resolves.
+    if (this.#running !== undefined) atOnce(this.#running);
   }
 
   /** Resolves when all updates so far have ended. */

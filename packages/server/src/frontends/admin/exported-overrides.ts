@@ -27,7 +27,7 @@ export function* listLastingOverrides(
   for (const override of overridesAt(policy, nowMs)) {
     const { key, until } = override;
     const isTemporaryChange = until !== undefined && policies.findChange(name, key) !== undefined;
-    const lasting = isTemporaryChange ? policy.lastOverrideOf(key) : override;
+    const lasting = isTemporaryChange ? policy.overrides.chainOf(key).at(-1)!.options : override;
     yield lasting === override ? override : { ...lasting, isTemporarilyReplaced: true };
   }
 }

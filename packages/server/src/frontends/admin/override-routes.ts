@@ -2,8 +2,8 @@
 // The path parameter is the name of the policy.
 
 import type { OverrideOptions } from "tidegate";
-import { requestError } from "tidegate/internal/options";
-import { defineOverride, findReplacedLayer, isPlanOnly, type LivePolicy } from "tidegate-control";
+import { isPlanOnly, requestError } from "tidegate/internal/options";
+import { defineOverride, findReplacedLayer, type LivePolicy } from "tidegate-control";
 import { inSlices, mapSteps } from "tidegate-control/base";
 import type { InferOutput } from "valibot";
 import { readQuery } from "../../net/http/read-json.ts";

@@ -178,7 +178,7 @@ function findPrecedenceCaveat(
   }
 
   const hasOtherOverrides = live.overrides.size > (current ? 1 : 0);
-  if (hasOtherOverrides && matchesManyKeys(key)) {
+  if (hasOtherOverrides && matchesManyKeys(key) && !value.blocked) {
     return "not for keys that have a plan or another override of their own";
   }
   return undefined;

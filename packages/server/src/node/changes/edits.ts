@@ -1,13 +1,14 @@
 // Turns edits into changes. An edit is an admin's request: a new value for a target, such as a policy or the override
 // of a key. A change is its entry in the shared log, with a revision, the previous value and a summary.
 
+import { isPlanOnly } from "tidegate/internal/options";
 import {
   type Action,
   type Change,
   type ChangeLog,
   digestOf,
   isAction,
-  isPlanOnly,
+  isBlock,
   type LivePolicies,
   type OverrideDefinition,
 } from "tidegate-control";
@@ -38,6 +39,8 @@ export interface Edit extends Action {
    * shows that its author saw that block. With today's digest, an undo would lift a block that was written since.
    */
   readonly fileDigest?: string | undefined;
+  /** Likewise, a block that is restored reaches no further than it did. */
+  readonly blocksAll?: boolean | undefined;
 }
 
 export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
@@ -52,6 +55,7 @@ interface Basis {
   adds?: Change["adds"];
   /** The ids of the policy's limits, by which an override finds the limits that it replaces. */
   ids?: Change["ids"];
+  blocksAll?: Change["blocksAll"];
 }
 
 const ID_BYTES = 6;
@@ -143,6 +147,8 @@ function drawId(): string {
 function findBasis(edit: Edit, inFile: Change["after"], policies: LivePolicies): Basis {
   const { kind, policy, value } = edit;
   const basis: Basis = { fileDigest: digestOf(inFile) };
+
+  if (isBlock(value)) basis.blocksAll = true;
 
   const added = findAdded(policies, edit, value);
   if (added.length > 0) basis.adds = added;

@@ -2,11 +2,15 @@
 // algorithm, the window and the name stay. Otherwise a key that has used up the old limit gets the whole new one.
 
 import type { Limit, OverrideOptions } from "tidegate";
-import { compileLimits, keptCounts, writtenLimits } from "tidegate/internal/options";
+import {
+  combineOverrides,
+  compileLimits,
+  keptCounts,
+  writtenLimits,
+} from "tidegate/internal/options";
 import { groupBy } from "tidegate/internal/platform";
 import {
   type Change,
-  combineOverrides,
   type LivePolicies,
   overrideSetBy,
   type PolicyDefinition,

@@ -53,8 +53,19 @@ function ambiguous(number: number, matches: readonly Change[]): ProblemError {
 /** Returns a change as the API shows it. */
 export function showChange(log: ChangeLog, change: Change): ChangeEntry {
   // These fields are the log's bookkeeping, and not public.
-  const { wasSet, isSet, replaces, fileDigest, adds, ids, slot, limit, previous, ...shown } =
-    change;
+  const {
+    wasSet,
+    isSet,
+    replaces,
+    fileDigest,
+    adds,
+    ids,
+    blocksAll,
+    slot,
+    limit,
+    previous,
+    ...shown
+  } = change;
   const latest = log.latest(change) ?? change;
   const undone = change.undoes === undefined ? undefined : log.find(change.undoes);
 

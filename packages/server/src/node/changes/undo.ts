@@ -58,7 +58,7 @@ function findPreviousState(
   log: ChangeLog,
   change: Change,
   policies: LivePolicies,
-): Pick<Edit, "value" | "fileDigest"> {
+): Pick<Edit, "value" | "fileDigest" | "blocksAll"> {
   // If no earlier change was in force, the target returns to the configuration file. An edit says that with null.
   if (!change.wasSet) return { value: null };
 
@@ -72,7 +72,7 @@ function findPreviousState(
   // `fileDigest` is a hash of what the file defined for the target when the earlier change was made. With the old hash,
   // a block that was added to the file since still counts as newer, so the undo does not lift it.
   const value = adaptToCurrentLimits(earlier, policies) ?? previousValue;
-  return { value, fileDigest: earlier.fileDigest };
+  return { value, fileDigest: earlier.fileDigest, blocksAll: earlier.blocksAll };
 }
 
 /**

@@ -104,6 +104,30 @@ describe("a temporary change", () => {
 });
 
 describe("a block", () => {
+  for (const [pattern, keys, outside] of [
+    ["org7:*", ["org7:file", "org7:plan", "org7:raised", "org7:free"], "org8:plan"],
+    ["10.0.0.0/8", ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"], "11.0.0.1"],
+  ] as const) {
+    test(`of ${pattern} reaches the keys with overrides of their own, until it ends`, async (context) => {
+      const [inFile, withPlan, raised] = keys;
+      const node = await startWithKey(context, { overrides: onPlan("team", [inFile]) });
+      const limits = () => Promise.all([...keys, outside].map(node.limitOf));
+      await node.batch({ set: onPlan("pro", [withPlan, outside]) });
+
+      const block = await node.override({ key: pattern, blocked: true, for: "1m" });
+      await node.override({ key: raised, limits: bucket(20) });
+
+      assert.doesNotMatch(block.summary, /but/);
+      assert.deepEqual(await limits(), [0, 0, 0, 0, 5]);
+      const { override } = await node.explain({ policy: "api", key: withPlan });
+      assert.partialDeepStrictEqual(override, { key: pattern, origin: { id: block.id } });
+      await assert.rejects(node.unblock(withPlan), /409 This key is blocked as/);
+
+      node.timers.advance(61_000);
+      await eventually(async () => assert.deepEqual(await limits(), [9, 5, 20, 1, 5]));
+    });
+  }
+
   test("stays if the key gets limits, which apply after the unblock", async (context) => {
     const node = await startWithKey(context);
     const { revision } = await node.set({ blocked: true });

@@ -106,12 +106,7 @@ test("an override for all keys warns that it does not reach those with a plan", 
   const node = await start(context);
   await node.batch({ set: onPlan("pro", ["b"]), author: "billing" });
 
-  for (const effect of [
-    { plan: "team" },
-    { limits: bucket(7) },
-    { unlimited: true },
-    { blocked: true },
-  ]) {
+  for (const effect of [{ plan: "team" }, { limits: bucket(7) }, { unlimited: true }]) {
     const change = await node.override({ key: "*", ...effect });
     assert.match(change.summary, /not for keys that have a plan/);
     await node.undo(change);

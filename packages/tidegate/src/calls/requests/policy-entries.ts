@@ -216,17 +216,17 @@ export class PolicyEntries {
     if (dryRun) {
       overrides.check(key, pinned);
     } else {
-      this.setPinned(name, key, pinned);
+      this.editOverrides(name, key, () => overrides.set(key, pinned));
     }
   }
 
-  /** Sets overrides that OverrideTable.pin() has returned, perhaps under an earlier version of the policy. */
-  setPinned(name: string, key: string, pinned: readonly OverrideOptions[]): void {
+  /** Runs `edit`, which changes one key in the policy's table of overrides, and informs the rest of the limiter. */
+  editOverrides(name: string, key: string, edit: () => void): void {
     const entry = this.#entries.get(name)!;
     const { overrides } = entry;
     const unitsBefore = overrides.units.size;
 
-    overrides.set(key, pinned);
+    edit();
     overrides.dropSomeEnded(this.#options.clock.now());
     this.#announceEdit([`${name}:${key}`]);
 

@@ -2,12 +2,11 @@
 // has got another id there, as by a new name, they follow it; see followed-limits.ts.
 
 import { followId, followLimits } from "./followed-limits.ts";
-import { chainOf } from "./override-chain.ts";
 import type { OverrideTable } from "./override-table.ts";
 
 /**
- * Copies the overrides that have not ended from `earlier` to `table`. It leaves out those of the option `overrides`,
- * because the new version has its own.
+ * Copies the written overrides that have not ended from `earlier` to `table`. It leaves out those of the option
+ * `overrides`, because the new version has its own.
  * @returns the id of a limit that one of them replaced, if the policy no longer has it.
  * @throws TidegateError INVALID_OPTION if one does not fit the new version.
  */
@@ -17,17 +16,16 @@ export function inheritOverrides(
   nowUs: number,
 ): string | undefined {
   let lostId: string | undefined;
-  for (const first of earlier.entries()) {
-    if (first.isOption) continue;
-    const lasting = chainOf(first).filter(({ untilUs }) => untilUs > nowUs);
+  for (const chain of earlier.written()) {
+    const lasting = chain.filter(({ isOption, untilUs }) => !isOption && untilUs > nowUs);
     if (lasting.length === 0) continue;
 
-    const { key } = first.options;
+    const { key } = lasting[0]!.options;
     const followed = lasting.map(({ options }) => followLimits(options, earlier.ids, table.ids));
     table.set(key, followed);
 
     // Each override should still replace the limits that it did, under their present ids.
-    for (const [index, { effect, options }] of chainOf(table.getAt(key, nowUs)).entries()) {
+    for (const [index, { effect, options }] of table.writtenOf(key).entries()) {
       const oldIds = lasting[index]!.effect?.replaced ?? [];
       const presentIds = oldIds.flatMap((id) => followId(id, earlier.ids, table.ids, options.plan));
       lostId ??= presentIds.find((id) => !effect?.replaced?.includes(id));

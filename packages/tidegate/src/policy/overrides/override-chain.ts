@@ -6,6 +6,7 @@ import { type FieldName, pathOf } from "../../options/problem.ts";
 import { canonicalKey } from "../../options/range-notation.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideEffects, SharedEffect } from "./override-effects.ts";
+import type { OverrideLayer } from "./override-layers.ts";
 import { readOverride } from "./overrides.ts";
 
 /** A checked override. */
@@ -19,6 +20,8 @@ export interface TableEntry {
   readonly next: TableEntry | undefined;
   /** Whether it comes from the policy's option `overrides`, and was not set at run time. */
   readonly isOption: boolean;
+  /** The operator's change that has caused it. Absent for a written override. */
+  readonly layer?: OverrideLayer | undefined;
 }
 
 /**
@@ -55,7 +58,7 @@ export function readPinned(
     : entry;
 }
 
-function readEntry(
+export function readEntry(
   effects: OverrideEffects,
   field: FieldName,
   options: OverrideOptions,

@@ -3,10 +3,13 @@
 // ended, the most specific one applies. A lookup and a change each cost the same, however many overrides there are.
 //
 // One key or pattern can have a chain of overrides, such as a block until noon and then the plan "pro".
+//
+// Overrides are "written" in the policy's options or by setOverride(). An operator's changes lie on top of them, and
+// are kept in a second table, which has only the changed keys. So neither side can erase the other's overrides.
 
 import { optionError } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
-import { canonicalKey } from "../../options/range-notation.ts";
+import { canonicalKey, isAddressRange } from "../../options/range-notation.ts";
 import { LargeMap } from "../../platform/large-map.ts";
 import { couldAllow, type LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";
@@ -14,8 +17,16 @@ import type { OverrideOptions } from "../policy-options.ts";
 import type { Cost } from "../request.ts";
 import type { PolicyIds } from "./followed-limits.ts";
 import { KeyPatterns } from "./key-patterns.ts";
-import { chainOf, currentOf, readChain, readPinned, type TableEntry } from "./override-chain.ts";
+import {
+  chainOf,
+  currentOf,
+  readChain,
+  readEntry,
+  readPinned,
+  type TableEntry,
+} from "./override-chain.ts";
 import { type CompileOverride, OverrideEffects } from "./override-effects.ts";
+import { type FitsPolicy, type OverrideLayer, stackLayers } from "./override-layers.ts";
 
 /** dropSomeEnded() sweeps this many keys. A call of set() adds at most one, so ended overrides cannot pile up. */
 const KEYS_PER_SWEEP = 2;
@@ -27,6 +38,14 @@ export interface KeyAlias {
   isNamedBy(pattern: string): boolean;
 }
 
+/** The sources from which the chain of a changed key is computed. */
+interface ChangedKey {
+  readonly written: TableEntry | undefined;
+  readonly layers: readonly OverrideLayer[];
+  /** When the layers were set. */
+  readonly sinceUs: number;
+}
+
 export class OverrideTable {
   /** Number of keys and patterns. Every check reads it, so it is a field for speed. Only this class writes it. */
   size = 0;
@@ -34,18 +53,19 @@ export class OverrideTable {
   readonly ids: PolicyIds;
   /** The units that overrides count or have counted, by suffix such as "/tokens", each with some of its limits. */
   readonly units: ReadonlyMap<string, Policy>;
-  /**
-   * A hook: if it returns true, find() passes over a match. The dashboard sets it, so that an override from an
-   * application's code cannot lift an operator's block of a wider pattern.
-   */
-  yields: ((pattern: string, key: string, nowUs: number) => boolean) | undefined;
+  /** Whether an override has, or had, a soft limit. Only this class writes it. */
+  hasSoftLimit = false;
   /** A hook, which only the service adds. */
   declare alias?: KeyAlias | undefined;
 
-  /** The first entry of each chain, by the canonical notation of its key or pattern. */
+  /** The first entry of each chain in force, by the canonical notation of its key or pattern. */
   readonly #chains = new LargeMap<TableEntry>();
   /** The same entries, indexed to find the matches of a key. */
   readonly #patterns = new KeyPatterns<TableEntry>();
+  /** The keys and patterns that an operator has changed, by their canonical notation. */
+  readonly #changed = new LargeMap<ChangedKey>();
+  /** The number of entries that block a pattern or range, and win over more specific ones. */
+  #wideBlocks = 0;
   readonly #effects: OverrideEffects;
   readonly #path: FieldName;
 
@@ -60,24 +80,28 @@ export class OverrideTable {
 
   /** Returns the override that applies to a key at a time; undefined if the policy's own limits apply. */
   find(key: string, nowUs: number): TableEntry | undefined {
-    const applies = (match: TableEntry) =>
-      currentOf(match, nowUs) !== undefined && !this.yields?.(match.options.key, key, nowUs);
-    return currentOf(this.#match(key, applies), nowUs);
+    const applies = (match: TableEntry) => currentOf(match, nowUs) !== undefined;
+    const best = currentOf(this.#match(key, applies), nowUs);
+    if (this.#wideBlocks === 0 || best === undefined || best.options.blocked) return best;
+
+    const outranks = (match: TableEntry) => currentOf(match, nowUs)?.layer?.outranks;
+    const block = this.#match(key, (match) => outranks(match) === "all");
+    if (block !== undefined) return currentOf(block, nowUs);
+
+    const skipsWritten = this.#match(key, (match) => outranks(match) === "written") !== undefined;
+    const isChanged = (match: TableEntry) =>
+      applies(match) && this.#changed.get(canonicalKey(match.options.key)) !== undefined;
+    return skipsWritten ? currentOf(this.#match(key, isChanged), nowUs) : best;
   }
 
   /**
    * A quick test, for every check, of whether find() may have a result now. If the best match has no end, the answer is
-   * true without reading the clock or calling `yields`.
+   * true without reading the clock.
    */
   mayApplyTo(key: string, clock: { now(): number }): boolean {
     const entry = this.#match(key);
     if (entry === undefined) return false;
     return entry.untilUs === Number.POSITIVE_INFINITY || this.find(key, clock.now()) !== undefined;
-  }
-
-  /** Whether the first override of any key, range or pattern that matches a key passes a test. */
-  someMatch(key: string, test: (override: OverrideOptions) => boolean): boolean {
-    return this.#match(key, ({ options }) => test(options)) !== undefined;
   }
 
   /**
@@ -116,9 +140,27 @@ export class OverrideTable {
     return this.#chains.get(canonicalKey(key))?.options;
   }
 
-  /** Returns the first override of its chain that has not ended at a time. */
-  getAt(key: string, nowUs: number): TableEntry | undefined {
-    return currentOf(this.#chains.get(canonicalKey(key)), nowUs);
+  /** Returns the chain in force. */
+  chainOf(key: string): TableEntry[] {
+    return chainOf(this.#chains.get(canonicalKey(key)));
+  }
+
+  /** Returns the chain as it is written, without an operator's changes. */
+  writtenOf(key: string): TableEntry[] {
+    return chainOf(this.#findWritten(canonicalKey(key)));
+  }
+
+  /** Returns the keys and patterns that an operator has changed. */
+  changedKeys(): string[] {
+    return Array.from(this.#changed.values(), ({ layers }) => layers[0]!.override.key);
+  }
+
+  /** Returns every chain as it is written. */
+  *written(): Generator<TableEntry[]> {
+    for (const { options } of this.#chains.values()) {
+      const chain = this.writtenOf(options.key);
+      if (chain.length > 0) yield chain;
+    }
   }
 
   /** Returns the first override of every chain. */
@@ -160,11 +202,29 @@ export class OverrideTable {
   }
 
   /**
-   * Replaces the chain of a key. Each override applies when the one before it has ended. An empty list removes them.
+   * Replaces the written chain of a key. Each override applies when the one before it has ended.
    * @throws TidegateError INVALID_OPTION, and changes nothing.
    */
   set(key: string, overrides: readonly OverrideOptions[]): void {
-    this.#replace(key, readChain(this.#effects, pathOf(this.#path, key), key, overrides));
+    const written = readChain(this.#effects, pathOf(this.#path, key), key, overrides);
+    const changed = this.#changed.size > 0 ? this.#changed.get(canonicalKey(key)) : undefined;
+    if (changed === undefined) this.#replace(key, written);
+    else this.#combine(key, { ...changed, written });
+  }
+
+  /**
+   * Replaces an operator's changes of a key, each of which must have passed check(). Also drops its ended overrides.
+   * @param fits a stricter test for their combinations than check().
+   */
+  setLayers(key: string, layers: readonly OverrideLayer[], nowUs: number, fits?: FitsPolicy): void {
+    const canonical = canonicalKey(key);
+    const written = currentOf(this.#findWritten(canonical), nowUs);
+    if (layers.length > 0) {
+      this.#combine(key, { written, layers, sinceUs: nowUs }, fits);
+    } else {
+      this.#changed.delete(canonical);
+      this.#replace(key, written);
+    }
   }
 
   /** The dry run of set(). */
@@ -179,7 +239,36 @@ export class OverrideTable {
       if (next === undefined) continue;
 
       const [, first] = next;
-      if (currentOf(first, nowUs) === undefined) this.#replace(first.options.key, undefined);
+      if (currentOf(first, nowUs) === undefined) this.set(first.options.key, []);
+    }
+  }
+
+  #findWritten(canonical: string): TableEntry | undefined {
+    const changed = this.#changed.get(canonical);
+    return changed === undefined ? this.#chains.get(canonical) : changed.written;
+  }
+
+  /** Stores a changed key, and puts the combination of its sources in force. */
+  #combine(key: string, changed: ChangedKey, fits: FitsPolicy = (next) => this.#fits(next)): void {
+    const written = chainOf(changed.written).map(({ options }) => options);
+    const field = pathOf(this.#path, key);
+
+    // Each entry points to its successor, so the chain is built from its end.
+    let first: TableEntry | undefined;
+    const outcomes = stackLayers(written, changed.layers, changed.sinceUs, fits);
+    for (const { override, layer } of outcomes.toReversed()) {
+      first = { ...readEntry(this.#effects, field, override, first), layer };
+    }
+    this.#changed.set(canonicalKey(key), changed);
+    this.#replace(key, first);
+  }
+
+  #fits(override: OverrideOptions): boolean {
+    try {
+      this.check(override.key, [override]);
+      return true;
+    } catch {
+      return false;
     }
   }
 
@@ -188,8 +277,9 @@ export class OverrideTable {
     const canonical = canonicalKey(key);
     const old = this.#chains.get(canonical);
     if (old !== undefined) this.#patterns.set(old.options.key, undefined);
-    for (const { effect } of chainOf(old)) {
-      if (effect !== undefined) this.#effects.release(effect);
+    for (const entry of chainOf(old)) {
+      if (entry.effect !== undefined) this.#effects.release(entry.effect);
+      if (isWideBlock(entry)) this.#wideBlocks -= 1;
     }
 
     if (first === undefined) {
@@ -198,9 +288,16 @@ export class OverrideTable {
       this.#patterns.set(first.options.key, first);
       this.#chains.set(canonical, first);
     }
-    for (const { effect } of chainOf(first)) {
-      if (effect !== undefined) this.#effects.hold(effect);
+    for (const entry of chainOf(first)) {
+      if (entry.effect !== undefined) this.#effects.hold(entry.effect);
+      if (isWideBlock(entry)) this.#wideBlocks += 1;
+      if (entry.options.limits?.some((limit) => "soft" in limit && limit.soft))
+        this.hasSoftLimit = true;
     }
     this.size = this.#chains.size;
   }
+}
+
+function isWideBlock({ layer, options: { key } }: TableEntry): boolean {
+  return layer?.outranks !== undefined && (key.includes("*") || isAddressRange(key));
 }

@@ -3,11 +3,10 @@
 // This file reads the request and what each key has now. key-diff.ts has the rules for what to write.
 
 import type { OverrideOptions } from "tidegate";
-import { canonicalKey, type FieldPath, invalid, show } from "tidegate/internal/options";
+import { canonicalKey, type FieldPath, invalid, isPlanOnly, show } from "tidegate/internal/options";
 import {
   type ChangeLog,
   defineOverride,
-  isPlanOnly,
   type LivePolicies,
   type OverrideDefinition,
   untilOf,

@@ -9,12 +9,12 @@
 // As in the log of changes, a definition of null means that a layer is empty or is to be removed.
 
 import { isDeepStrictEqual } from "node:util";
+import { isPlanOnly } from "tidegate/internal/options";
 import {
   type Change,
   findReplacedLayer,
   isBlock,
   isBlockedInFileSince,
-  isPlanOnly,
   type OverrideDefinition,
   untilOf,
 } from "tidegate-control";

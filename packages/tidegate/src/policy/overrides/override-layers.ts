@@ -1,0 +1,124 @@
+// Puts an operator's changes of one key on top of its written override, the one from the configuration file or the
+// code. Each change is a "layer", and is either a plan, or an exception to the plan: a block, `unlimited`, or limits.
+//
+// The plan and the exception are independent. Each comes from the first layer of its sort that has not ended, or else
+// from the written override. So a temporary exception does not remove the plan, and a new plan does not lift a block.
+
+import { readLimitId, validateLimit } from "../../algorithms/limits.ts";
+import { readInstant } from "../../options/instant.ts";
+import type { OverrideOptions } from "../policy-options.ts";
+
+export interface OverrideLayer {
+  readonly override: OverrideOptions;
+  /** The operator's change. The library only hands it back. */
+  readonly change: unknown;
+  /** Whether a written block of the same key wins over this exception. */
+  readonly yieldsToBlock: boolean;
+  /** For the block of a pattern or range: the more specific overrides over which it wins. */
+  readonly outranks: "all" | "written" | undefined;
+}
+
+/** An override, and the layer that has caused it. That is undefined if the written override applies as it is. */
+interface Outcome {
+  readonly override: OverrideOptions;
+  readonly layer: OverrideLayer | undefined;
+}
+
+/** Whether the policy accepts a combination. `plan` is the layer that is left out if it does not, if that is a plan. */
+export type FitsPolicy = (combined: OverrideOptions, plan?: OverrideLayer) => boolean;
+
+/**
+ * Returns a key's override at a time, and those that follow as each one ends. For example, a key on the plan "pro" that
+ * is blocked until noon gets [blocked until noon, plan "pro"].
+ * @param written the chain of the written overrides.
+ * @param layers in the order of their precedence.
+ */
+export function stackLayers(
+  written: readonly OverrideOptions[],
+  layers: readonly OverrideLayer[],
+  fromUs: number,
+  fits: FitsPolicy,
+): Outcome[] {
+  const first = resolve(
+    written.find((override) => endOf(override) > fromUs),
+    layers.filter(({ override }) => endOf(override) > fromUs),
+    fits,
+  );
+  if (first === undefined) return [];
+  if (first.override.until === undefined) return [first];
+  return [first, ...stackLayers(written, layers, endOf(first.override), fits)];
+}
+
+function resolve(
+  written: OverrideOptions | undefined,
+  layers: readonly OverrideLayer[],
+  fits: FitsPolicy,
+): Outcome | undefined {
+  const exceptions = layers.filter(
+    ({ override, yieldsToBlock }) => !isPlanOnly(override) && !(yieldsToBlock && written?.blocked),
+  );
+  const exception = mergeExceptions(exceptions, fits);
+  const combine = (plan?: OverrideLayer): Outcome | undefined => {
+    const override = combineOverrides(written, plan?.override, exception);
+    const layer = override === written ? undefined : (exceptions[0] ?? plan);
+    return override === undefined ? undefined : { override, layer };
+  };
+
+  const plan = layers.find(({ override }) => isPlanOnly(override));
+  const outcome = combine(plan);
+  const mayMisfit = plan !== undefined && outcome?.override.limits !== undefined;
+  return mayMisfit && !fits(outcome.override, plan) ? combine() : outcome;
+}
+
+/** Returns the first exception. If it only replaces some limits, it also gets the other limits of those below it. */
+function mergeExceptions(
+  [first, ...others]: readonly OverrideLayer[],
+  fits: FitsPolicy,
+): OverrideOptions | undefined {
+  const upper = first?.override;
+  if (upper?.limits === undefined || upper.only || upper.plan !== undefined) return upper;
+  const lower = mergeExceptions(others, fits);
+  if (lower?.limits === undefined) return upper;
+
+  const limits = [...lower.limits, ...upper.limits].flatMap(validateLimit);
+  const byId = new Map(limits.map((limit) => [readLimitId(limit), limit]));
+  const merged = { ...lower, ...upper, limits: [...byId.values()] };
+  return fits(merged) ? merged : upper;
+}
+
+/** Returns the override in force for a key. */
+export function combineOverrides(
+  written: OverrideOptions | undefined,
+  changedPlan: OverrideOptions | undefined,
+  changedException: OverrideOptions | undefined,
+): OverrideOptions | undefined {
+  if (changedException !== undefined) {
+    const namesPlan = changedException.plan !== undefined;
+    return namesPlan ? changedException : addPlan(changedException, changedPlan ?? written);
+  }
+  if (changedPlan === undefined) return written;
+
+  const hasWrittenException = written !== undefined && !isPlanOnly(written);
+  return hasWrittenException ? addPlan(written, changedPlan) : changedPlan;
+}
+
+/** Puts an exception on top of a plan. */
+function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined): OverrideOptions {
+  // No limit of a plan remains under a block, under `unlimited`, or under limits that are marked `only`.
+  const replacesAllLimits = exception.limits === undefined || exception.only;
+  if (base?.plan === undefined || replacesAllLimits) return exception;
+
+  // The combination ends with the earlier of the two.
+  const combined = { ...exception, plan: base.plan };
+  const { until } = endOf(base) < endOf(exception) ? base : exception;
+  return until === undefined ? combined : { ...combined, until };
+}
+
+/** Whether an override only assigns a plan, as a row of an `overridesFile` does. */
+export function isPlanOnly({ plan, limits }: Pick<OverrideOptions, "plan" | "limits">): boolean {
+  return plan !== undefined && limits === undefined;
+}
+
+function endOf({ until }: OverrideOptions): number {
+  return readInstant("until", until);
+}
