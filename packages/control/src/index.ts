@@ -23,6 +23,7 @@ export {
   type PolicyDefinition,
   untilOf,
 } from "./changes/definitions.ts";
+export { Delivery } from "./changes/delivery.ts";
 export { editsBetween } from "./changes/diff-policies.ts";
 export {
   digestOf,

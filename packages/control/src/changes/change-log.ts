@@ -19,6 +19,7 @@ import {
   toJson,
   weightOf,
 } from "./change.ts";
+import { Delivery } from "./delivery.ts";
 import { LatestChanges } from "./latest-changes.ts";
 import { byPrecedence } from "./layers.ts";
 import type { PolicyRules } from "./policy-rules.ts";
@@ -39,6 +40,8 @@ export class ChangeLog {
   lastAt = "";
   /** The highest revision so far, including those of dropped changes. */
   revision = 0;
+  /** Which changes have reached the peers. It belongs to this node, and is no part of the head. */
+  delivery = new Delivery();
 
   // The changes, with their totals and indexes. Only add() and drop() write these.
 
@@ -209,6 +212,10 @@ export class ChangeLog {
     }
 
     const position = start + entries.length;
+    const digestOfReader = this.#changes
+      .slice(start, position)
+      .reduce((sum, change) => (sum + weightOf(change)) % DIGEST_RANGE, knownDigest);
+    if (digestOfReader === this.#digest) this.delivery.noteShared(this.lastAt);
     return { ...this.head(), entries, position, isLast: position === length };
   }
 

@@ -156,6 +156,12 @@ function fromStored(change: Change): Change {
   return kind === undefined ? change : { ...change, kind };
 }
 
+/** Returns a copy of a change with a later time. All nodes make the same copy for the same time. */
+export function reissue(change: Change, at: string): Change {
+  const id = hash("sha1", `${change.id} ${at}`).slice(0, 12);
+  return { ...parseChange(toJson(change)), id, at };
+}
+
 /** Returns the size of a change as JSON, in bytes. */
 export function sizeOf(change: Change): number {
   return Buffer.byteLength(toJson(change));

@@ -154,6 +154,7 @@ export class SharedLog implements LogReplica {
     if (!isStored) return undefined;
 
     await this.#local.add(changes);
+    if (!isOwnPrimary) this.log.delivery.noteShared(lastAt);
     await this.#local.adopt(head);
     await this.#local.save();
     return changes;
@@ -172,8 +173,13 @@ export class SharedLog implements LogReplica {
   /** Syncs with one more peer, which may follow a different primary, and retries a failed write of the file. */
   async #repair(): Promise<void> {
     const peer = this.#cluster?.next();
-    if (peer !== undefined) await this.#replicas.sync(peer, "peer").catch(() => undefined);
+    if (peer !== undefined) await this.#syncPeer(peer).catch(() => undefined);
     await this.#local.save();
+  }
+
+  async #syncPeer(peer: LogReplica): Promise<void> {
+    await this.#replicas.sync(peer, "peer");
+    this.#replicas.noteMissing(this.#cluster?.missing?.() ?? []);
   }
 
   /** If a peer fails as the primary, the cluster chooses another one, so a second try may succeed. */

@@ -94,6 +94,8 @@ export interface Cluster {
   primary(): LogReplica;
   /** Returns the copies of the peers in turn, to repair differences; undefined if there is only the primary. */
   next(): LogReplica | undefined;
+  /** Returns the names of the peers that do not answer. */
+  missing?(): string[];
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
   reports(): Promise<PeerAnswers<string>>;
   /** The history that all nodes write to; only with Redis. */

@@ -18,6 +18,7 @@ import {
   createReplica,
   keysOf,
   MORE_THAN_FIT,
+  type Replica,
   type Step,
   unblock,
 } from "./replicas.ts";
@@ -32,6 +33,11 @@ class Network {
   /** From now on, only the links of this peer are down. */
   isolate(peer: number) {
     this.#isDown = (ends) => ends.includes(peer);
+  }
+
+  /** From now on, these peers reach only each other. */
+  split(side: number[]) {
+    this.#isDown = ([from, to]) => side.includes(from!) !== side.includes(to!);
   }
 
   /** From now on, only the link between these peers is down. */
@@ -155,6 +161,64 @@ test("old history is dropped, changes in force stay, and an old copy brings back
   assert.deepEqual(otherLogs, [healedLog, healedLog]);
   for (const { blocked } of replicas) assert.deepEqual([...blocked].sort(), ["b", "k"]);
 });
+
+/** Makes so many changes of a key that the log is compacted. */
+async function overfill(replica: Replica, key: string) {
+  for (let count = 0; count < MORE_THAN_FIT; count += 1) await replica.update(block(key));
+}
+
+for (const side of [[0], [3], [0, 1], [2, 3], [1, 2]]) {
+  for (const isCompactedToo of [false, true]) {
+    const sides = isCompactedToo ? "both sides" : "the other side";
+    test(`the changes of the cut-off peers ${side} outlive a compaction on ${sides}`, async () => {
+      const { replicas, network, exchange } = createPeers(Array(4).fill(["shared"]));
+      const inside = replicas[side[0]!]!;
+      const outside = replicas.find((_, index) => !side.includes(index))!;
+      // "k" is kept, "r" will be removed outside, and "u" inside.
+      await outside.update(block("kru"));
+      await exchange();
+
+      network.split(side);
+      await exchange();
+      await inside.update(block("e"));
+      await inside.update(unblock("u"));
+      await outside.update(unblock("r"));
+      await outside.update(block("o"));
+      if (isCompactedToo) await overfill(inside, "i");
+      await overfill(outside, "b");
+      await exchange();
+      assert.notEqual(outside.log.compactedAt, "");
+
+      network.heal();
+      for (let round = 0; round < 3; round += 1) await exchange();
+
+      for (const { blocked, log } of replicas) {
+        assert.equal([...blocked].sort().join(""), isCompactedToo ? "beiko" : "beko");
+        assert.equal(log.digest, outside.log.digest);
+      }
+    });
+  }
+}
+
+for (const cutOff of [0, 2]) {
+  test(`a block that has only just left peer ${cutOff} does not return after its removal`, async () => {
+    const { replicas, network, exchange } = createPeers();
+    const other = replicas[1]!;
+    await exchange();
+    await replicas[cutOff]!.update(block("r"));
+    await other.catchUp();
+
+    network.isolate(cutOff);
+    await exchange();
+    await other.update(unblock("r"));
+    await overfill(other, "b");
+    await exchange();
+    network.heal();
+    for (let round = 0; round < 3; round += 1) await exchange();
+
+    for (const { blocked } of replicas) assert.deepEqual([...blocked], ["b"]);
+  });
+}
 
 async function applyStep(
   { replicas, network }: ReturnType<typeof createPeers>,

@@ -59,7 +59,10 @@ export class LocalLog {
       await this.#add(changes);
 
       const removedIds = new Set(removed.map(([, text]) => parseChange(text).id));
-      if (removedIds.size > 0) await this.#drop(({ id }) => removedIds.has(id));
+      // The writer may never have had a change that it wants removed. This node's own sync decides about those.
+      const deliveredAt = log.delivery.lastForAll();
+      if (removedIds.size > 0)
+        await this.#drop(({ id, at }) => removedIds.has(id) && at <= deliveredAt);
       if (head !== undefined) await this.#adoptHead(head);
       return true;
     });

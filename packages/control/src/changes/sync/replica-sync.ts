@@ -5,6 +5,8 @@
 // the replica lacks. A damaged copy in Redis counts as lost: the node keeps what it can read, and deletes the copy.
 
 import { isDeepStrictEqual } from "node:util";
+import { toIso, toMs } from "../../base/dates.ts";
+import { inSlices, mapSteps } from "../../base/slices.ts";
 import {
   type LogEntry,
   type LogPage,
@@ -12,7 +14,8 @@ import {
   NO_LOG,
   PAGE_BYTES,
 } from "../../cluster/cluster.ts";
-import { type Change, entryOf } from "../change.ts";
+import { isAction } from "../actions.ts";
+import { type Change, entryOf, reissue } from "../change.ts";
 import { type Inventory, type PullContext, pullAfter, pullAll } from "./pull-replica.ts";
 
 /** A bound on the remembered cursors, well above any real number of peers. */
@@ -31,6 +34,10 @@ interface Cursor {
   readonly position: number;
   /** Our digest and that of the replica, after the last incremental read. */
   readonly digests: { readonly ours: number; readonly theirs: number };
+  /** The compaction time of the replica. */
+  readonly compactedAt: string;
+  /** The time of our last change. */
+  readonly lastAt: string;
 }
 
 export class ReplicaSync {
@@ -57,14 +64,32 @@ export class ReplicaSync {
     const digests = { ours: log.digest, theirs: pulled.digest };
     // A peer may differ only because it has not polled its primary yet. So wait until the same difference shows twice.
     const mayOnlyLag = role === "peer" && !isDeepStrictEqual(digests, cursor?.digests);
-    const mustReconcile = digests.ours !== digests.theirs && !mayOnlyLag;
+    const hasCompacted = pulled.compactedAt > (cursor?.compactedAt ?? "");
+    const mustReconcile = digests.ours !== digests.theirs && (hasCompacted || !mayOnlyLag);
     const lastPage = mustReconcile ? await this.#reconcile(replica) : pulled;
 
+    if (digests.ours === digests.theirs) this.#noteDelivered(replica, log.lastAt);
+
+    const { position, compactedAt } = lastPage;
     if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
-    this.#cursors.set(replica.name, { position: lastPage.position, digests });
+    this.#cursors.set(replica.name, { position, digests, compactedAt, lastAt: log.lastAt });
 
     const hasOtherHead = lastPage.secret !== log.secret || lastPage.compactedAt !== log.compactedAt;
     if (hasOtherHead) await replica.write({ head: log.head(), added: [], removed: [] });
+  }
+
+  /** Call it after a sync with a peer has succeeded, with the peers that do not answer. */
+  noteMissing(peers: readonly string[]): void {
+    const { log } = this.#context;
+    for (const peer of peers) {
+      log.delivery.noteMissing(peer, this.#cursors.get(peer)?.lastAt ?? log.lastAt);
+    }
+  }
+
+  #noteDelivered({ name }: LogReplica, at: string): void {
+    const { delivery } = this.#context.log;
+    delivery.noteShared(at);
+    delivery.noteReturned(name);
   }
 
   /** Warns if the replica has no log, although this node has changes. */
@@ -85,8 +110,10 @@ export class ReplicaSync {
     // The next sync starts again.
     if (state !== "complete") return lastPage;
 
-    // If the replica lacks a change from before its last compaction, it has dropped it. So must we.
+    // If the replica lacks a change from before its last compaction, it has dropped it, or never had it.
     const wasDroppedThere = ({ id, at }: Change) => at <= lastPage.compactedAt && !theirIds.has(id);
+    // Every change is stored in Redis first, so only a peer can have missed one.
+    if (lastPage.redis === undefined) await this.#reissueMissed(replica, lastPage, wasDroppedThere);
     await local.adopt(lastPage, wasDroppedThere);
 
     // In turn, the replica must drop what our compaction has dropped.
@@ -94,9 +121,38 @@ export class ReplicaSync {
     for (const removed of splitIntoPages(droppedHere)) await replica.write({ added: [], removed });
 
     // It has lost, or never received, any other change that it lacks.
+    const { lastAt } = log;
     const missingThere = log.changes.filter(({ id }) => !theirIds.has(id));
     for (const added of splitIntoPages(missingThere)) await replica.write({ added, removed: [] });
+    this.#noteDelivered(replica, lastAt);
     return lastPage;
+  }
+
+  /** A peer accepts no change from before its compaction. So those that it has missed get a time just after that. */
+  async #reissueMissed(
+    peer: LogReplica,
+    { compactedAt }: LogPage,
+    isLackingThere: (change: Change) => boolean,
+  ): Promise<void> {
+    const { log, local, timers } = this.#context;
+    const deliveredAt = log.delivery.lastFor(peer.name);
+    // A reset or an unblock has done its work, and would run again.
+    const missed = log.changes.filter(
+      (change) =>
+        change.at > deliveredAt &&
+        isLackingThere(change) &&
+        log.latest(change) === change &&
+        !isAction(change.kind),
+    );
+    if (missed.length === 0) return;
+
+    const at = toIso(toMs(compactedAt > log.compactedAt ? compactedAt : log.compactedAt) + 1);
+    await local.add(
+      await inSlices(
+        mapSteps(missed, (change) => reissue(change, at)),
+        timers,
+      ),
+    );
   }
 
   /** Reads a whole replica. If it is damaged and can be deleted, deletes it, and reads what is there then. */

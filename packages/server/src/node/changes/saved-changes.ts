@@ -6,7 +6,15 @@
 
 import { crc32 } from "node:zlib";
 import { messageOf } from "tidegate/internal/platform";
-import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange, toJson } from "tidegate-control";
+import {
+  type Change,
+  ChangeLog,
+  DAMAGED,
+  Delivery,
+  PAGE_BYTES,
+  parseChange,
+  toJson,
+} from "tidegate-control";
 import { type Database, remedyFor, type Statement, setMeta } from "../database/database.ts";
 
 const FORMAT = 2;
@@ -183,8 +191,8 @@ function hasOnlyGrown(
   return checkpoint?.changes === log.changes;
 }
 
-function metadataOf({ secret, compactedAt, home }: ChangeLog) {
-  return { secret, compactedAt, home };
+function metadataOf({ secret, compactedAt, home, delivery }: ChangeLog) {
+  return { secret, compactedAt, home, delivery };
 }
 
 function createCheckpoint(log: ChangeLog, range: RowRange, savedCount: number): Checkpoint {
@@ -267,5 +275,7 @@ function parseLog(headJson: string, rows: readonly Row[]): StoredLog {
   // A log rejects changes older than its compaction, even those that are still in force. So the cutoff is set last.
   log.compactedAt = head.compactedAt;
   log.home = head.home;
+  // Version 0.1 does not save this field. Its changes count as delivered, so that no deleted one returns.
+  log.delivery = new Delivery(head.delivery ?? { sharedAt: log.lastAt, missingSince: [] });
   return { log, range: { first, last, checksum } };
 }

@@ -62,6 +62,10 @@ export function throughPeers(node: PeerNode, options: PeerOptions): PeerCluster 
   return {
     primary: () => findPrimary().replica,
     next: nextReplica,
+    missing() {
+      const responsive = link.listResponsive();
+      return peers().flatMap(({ address }) => (responsive.includes(address) ? [] : address));
+    },
     claims: claimsOfPrimary(findPrimary),
     reports: () => link.sendToAll(peers(), { kind: "report" }),
     peerSteps(page, skipped) {

@@ -5,9 +5,23 @@ import { rmSync } from "node:fs";
 import { ChangeLog } from "tidegate-control";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
-import { planChange } from "../../../../control/test/changes/support.ts";
+import { atMinute, planChange } from "../../../../control/test/changes/support.ts";
 import { SavedChanges } from "../../../src/node/changes/saved-changes.ts";
 import { Database } from "../../../src/node/database/database.ts";
+
+test("a restart keeps the record of the changes that peers have missed", async (t) => {
+  const database = await new Database().open(temporaryFolder("admin"), "");
+  t.onTestFinished(() => database.close());
+  const log = new ChangeLog("secret");
+  log.add(planChange("ann", "pro", 3));
+  log.delivery.noteMissing("far", atMinute(1));
+  log.delivery.noteShared(atMinute(2));
+
+  await new SavedChanges(database).save(log);
+
+  const { delivery } = (await new SavedChanges(database).read())!;
+  assert.deepEqual([delivery.lastFor("far"), delivery.lastFor("near")], [atMinute(1), atMinute(2)]);
+});
 
 test("after the database was deleted, the next save writes the whole log again", async (t) => {
   const database = await new Database().open(temporaryFolder("admin"), "");
