@@ -3,13 +3,7 @@
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import type { OverrideEntry } from "../../src/node/resources.ts";
 import type { ChangeForm } from "../service.ts";
-import {
-  ExpiryField,
-  isPlanOnly,
-  ManyKeysWarning,
-  ReplacementWarning,
-  readExpiry,
-} from "./override-fields.tsx";
+import { ExpiryField, isPlanOnly, ManyKeysWarning, readExpiry } from "./override-fields.tsx";
 import { describeMatches, type Target, TargetFacts } from "./target.tsx";
 
 export function blockForm(target: Target): ChangeForm {
@@ -23,7 +17,6 @@ export function blockForm(target: Target): ChangeForm {
       <>
         <TargetFacts target={target} />
         <ManyKeysWarning value={key} />
-        <ReplacementWarning policy={policy} value={key} />
         <ExpiryField />
       </>
     ),

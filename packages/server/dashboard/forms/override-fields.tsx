@@ -54,7 +54,7 @@ export function ManyKeysWarning({ value }: { value: string }) {
   );
 }
 
-/** A key has only one override, so even a block for an hour would end a permanent raise. */
+/** New limits replace those of the key, unless they end first. */
 export function ReplacementWarning({ policy, value }: { policy: string; value: string }) {
   const { refreshKey } = useService();
   const path = `policies/${policy}/overrides?${new URLSearchParams({ key: value })}`;
@@ -62,11 +62,13 @@ export function ReplacementWarning({ policy, value }: { policy: string; value: s
 
   // An override without an origin is from the configuration file, where it stays.
   const replaced = data?.overrides.find(({ origin }) => origin !== undefined);
-  if (value === "" || replaced === undefined || isPlanOnly(replaced)) return undefined;
+  if (value === "" || replaced === undefined || replaced.blocked || isPlanOnly(replaced))
+    return undefined;
 
   return (
     <p class="notice warn">
-      This replaces the override “{withLocalTimes(replaced.summary)}”. Only an undo brings it back.
+      This key has the override “{withLocalTimes(replaced.summary)}”. If the new one ends first,
+      that returns afterwards. Otherwise it is replaced.
     </p>
   );
 }

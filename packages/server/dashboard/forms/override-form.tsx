@@ -10,9 +10,11 @@
 //   plan                 the plan
 //   unlimited, blocked   none
 
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { Limit } from "tidegate";
+import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import type { OverrideEntry } from "../../src/node/resources.ts";
+import { callApi } from "../api.ts";
 import { readText, withValue } from "../components/form-events.ts";
 import { type ChangeForm, useService } from "../service.ts";
 import { LimitFields } from "./limit-fields.tsx";
@@ -52,6 +54,9 @@ export interface OverrideDraft {
   exceededIndex?: number | undefined;
 }
 
+/** The part of a draft from which the fields of the limits start. */
+type ShownLimits = Omit<OverrideDraft, "policy" | "revision" | "key">;
+
 const EFFECTS = [
   { value: "limits", label: "Other limits" },
   { value: "plan", label: "A plan" },
@@ -64,27 +69,68 @@ type Effect = (typeof EFFECTS)[number]["value"];
 /** The names of the fields that this file renders and reads. LimitFields and ExpiryField have their own readers. */
 const FIELD = { key: "key", effect: "effect", plan: "plan", only: "only" };
 
+const TYPING_PAUSE_MS = 200;
+
+/** The form edits the key's own override if that has more than a plan. Otherwise it creates a new one. */
+export function draftOverride(explanation: Explanation): OverrideDraft {
+  const { policy, key, revision, override } = explanation;
+  const draft = {
+    policy,
+    key,
+    revision,
+    limits: explanation.definitions,
+    // An override with `only` has replaced all limits of the policy.
+    baseLimits: override?.only ? [] : explanation.baseLimits,
+    exceededIndex: findExceededLimit(explanation),
+  };
+
+  if (override === undefined) return draft;
+  // The override of a pattern stays as it is. The form creates another for the key itself.
+  if (override.key !== key) return { ...draft, inheritedPlan: override.plan };
+  // An override that only assigns a plan has no limits to edit.
+  return isPlanOnly(override) ? draft : { ...draft, existing: override };
+}
+
+/** Returns the index of the limit that has denied the key recently, or else of the one that denies it now. */
+function findExceededLimit({
+  limits,
+  limitName,
+  allowed,
+  recent,
+}: Explanation): number | undefined {
+  const denyingNow = allowed ? undefined : limitName;
+  const exceeded = recent?.limitName ?? denyingNow;
+  const index = limits.findIndex(({ name }) => name === exceeded);
+  return index >= 0 ? index : undefined;
+}
+
 export function overrideForm(draft: OverrideDraft): ChangeForm {
+  // If the user enters the key, the limits in the form become those of that key.
+  let shown: ShownLimits = draft;
+  const onShow = (limits: ShownLimits) => {
+    shown = limits;
+  };
+
   return {
     title: "Override the limits",
     submitLabel: "Save override",
-    content: <OverrideFields draft={draft} />,
+    content: <OverrideFields draft={draft} onShow={onShow} />,
     method: "PUT",
     path: `policies/${draft.policy}/overrides`,
     revision: draft.revision,
-    readBody: (fields) => readOverride(fields, draft),
+    readBody: (fields) => readOverride(fields, draft, shown),
     describeEdits: (fields) =>
-      hasLimitFields(fields) ? describeLimitEdits(fields, draft.limits) : undefined,
+      hasLimitFields(fields) ? describeLimitEdits(fields, shown.limits) : undefined,
   };
 }
 
 /** Members that do not apply are undefined, so the JSON omits them. */
-function readOverride(fields: FormData, draft: OverrideDraft) {
+function readOverride(fields: FormData, draft: OverrideDraft, shown: ShownLimits) {
   const effect = fields.get(FIELD.effect);
 
   return {
     key: draft.key ?? readText(fields, FIELD.key),
-    limits: effect === "limits" ? readLimitsToSave(fields, draft) : undefined,
+    limits: effect === "limits" ? readLimitsToSave(fields, shown) : undefined,
     plan: fields.get(FIELD.plan) || undefined,
     only: fields.has(FIELD.only) ? true : undefined,
     unlimited: effect === "unlimited" ? true : undefined,
@@ -94,7 +140,7 @@ function readOverride(fields: FormData, draft: OverrideDraft) {
 }
 
 /** Without `only`, the override omits the unchanged ones, so that they follow a new plan. */
-function readLimitsToSave(fields: FormData, { limits, baseLimits }: OverrideDraft) {
+function readLimitsToSave(fields: FormData, { limits, baseLimits }: ShownLimits) {
   const limitsByIndex = readLimits(fields, limits);
   if (fields.has(FIELD.only)) return [...limitsByIndex.values()];
 
@@ -108,14 +154,47 @@ function readLimitsToSave(fields: FormData, { limits, baseLimits }: OverrideDraf
  * An override pins a plan if it names one. Its unedited limits then follow that plan, and otherwise whichever plan the
  * key has. The form starts with the plan that is pinned now, by this override or by that of a pattern.
  */
-function findPreselectedPlan({ existing, inheritedPlan }: OverrideDraft): string | undefined {
+function findPreselectedPlan({ existing, inheritedPlan }: ShownLimits): string | undefined {
   return existing?.pinsPlan ? existing.plan : inheritedPlan;
 }
 
-function OverrideFields({ draft }: { draft: OverrideDraft }) {
+/** Returns the present limits of the key that the user has entered, or else those of the draft. */
+function useLimitsOfKey(draft: OverrideDraft, key: string): ShownLimits {
+  const { policy } = draft;
+  const [limits, setLimits] = useState<ShownLimits>(draft);
+
+  useEffect(() => {
+    if (draft.key !== undefined || key === "") return undefined;
+
+    let isCancelled = false;
+    const timer = window.setTimeout(async () => {
+      const { data } = await callApi<Explanation>(
+        `explain?${new URLSearchParams({ policy, key })}`,
+      );
+      if (!isCancelled) setLimits(data === undefined ? draft : draftOverride(data));
+    }, TYPING_PAUSE_MS);
+    return () => {
+      isCancelled = true;
+      clearTimeout(timer);
+    };
+  }, [key]);
+
+  return limits;
+}
+
+interface OverrideFieldsProps {
+  draft: OverrideDraft;
+  onShow: (limits: ShownLimits) => void;
+}
+
+function OverrideFields({ draft, onShow }: OverrideFieldsProps) {
   const { policy, existing } = draft;
   const [key, setKey] = useState(draft.key ?? "");
   const [effect, setEffect] = useState(effectOf(existing));
+  const shown = useLimitsOfKey(draft, key.trim());
+  onShow(shown);
+  // Other limits get new fields. Otherwise the fields keep what the user has entered.
+  const fieldsId = JSON.stringify([shown.limits, shown.existing?.only, findPreselectedPlan(shown)]);
 
   const definition = useService().policies.find(({ name }) => name === policy)?.definition;
   const plans = Object.keys(definition?.plans ?? {});
@@ -135,10 +214,10 @@ function OverrideFields({ draft }: { draft: OverrideDraft }) {
         </label>
       )}
       <ManyKeysWarning value={key} />
-      {!existing && <ReplacementWarning policy={policy} value={key} />}
+      {!existing && effect !== "blocked" && <ReplacementWarning policy={policy} value={key} />}
       <EffectChoice effect={effect} onChange={setEffect} hasPlans={plans.length > 0} />
       <ExpiryField existing={existing} />
-      {effect === "limits" && <CustomLimits draft={draft} plans={plans} />}
+      {effect === "limits" && <CustomLimits key={fieldsId} draft={shown} plans={plans} />}
       {effect === "plan" && <PlanField plans={plans} selected={existing?.plan} />}
     </>
   );
@@ -179,7 +258,7 @@ function effectOf(override: OverrideEntry | undefined): Effect {
 }
 
 /** The limits of the override, and the choice of what happens to those that the user leaves unchanged. */
-function CustomLimits({ draft, plans }: { draft: OverrideDraft; plans: string[] }) {
+function CustomLimits({ draft, plans }: { draft: ShownLimits; plans: string[] }) {
   const { existing, limits, baseLimits, exceededIndex } = draft;
   const [only, setOnly] = useState(existing?.only === true);
   const plan = findPreselectedPlan(draft);

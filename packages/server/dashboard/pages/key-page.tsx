@@ -9,8 +9,7 @@ import { ReachNotice } from "../components/origin.tsx";
 import { formatTime, plural } from "../format.ts";
 import { GrantButton } from "../forms/grant-form.tsx";
 import { blockForm } from "../forms/key-forms.tsx";
-import { isPlanOnly } from "../forms/override-fields.tsx";
-import { type OverrideDraft, overrideForm } from "../forms/override-form.tsx";
+import { draftOverride, overrideForm } from "../forms/override-form.tsx";
 import { ReleaseButtons } from "../forms/release-buttons.tsx";
 import { useMayChange, useService } from "../service.ts";
 import { currentRange, LIVE_CHART_MINUTES, lastMinutes } from "../time-range.ts";
@@ -90,39 +89,6 @@ function ChangeButtons({ explanation }: { explanation: Explanation }) {
       {!isBlocked && <FormButton form={blockForm(explanation)}>Block</FormButton>}
     </>
   );
-}
-
-/** The form edits the key's own override if that has more than a plan. Otherwise it creates a new one. */
-function draftOverride(explanation: Explanation): OverrideDraft {
-  const { policy, key, revision, override } = explanation;
-  const draft = {
-    policy,
-    key,
-    revision,
-    limits: explanation.definitions,
-    // An override with `only` has replaced all limits of the policy.
-    baseLimits: override?.only ? [] : explanation.baseLimits,
-    exceededIndex: findExceededLimit(explanation),
-  };
-
-  if (override === undefined) return draft;
-  // The override of a pattern stays as it is. The form creates another for the key itself.
-  if (override.key !== key) return { ...draft, inheritedPlan: override.plan };
-  // An override that only assigns a plan has no limits to edit.
-  return isPlanOnly(override) ? draft : { ...draft, existing: override };
-}
-
-/** Returns the index of the limit that has denied the key recently, or else of the one that denies it now. */
-function findExceededLimit({
-  limits,
-  limitName,
-  allowed,
-  recent,
-}: Explanation): number | undefined {
-  const denyingNow = allowed ? undefined : limitName;
-  const exceeded = recent?.limitName ?? denyingNow;
-  const index = limits.findIndex(({ name }) => name === exceeded);
-  return index >= 0 ? index : undefined;
 }
 
 /** Returns a sentence about the key's denials. The history lags, so the live traffic stands in until it has them. */
