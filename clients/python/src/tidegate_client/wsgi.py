@@ -12,6 +12,7 @@ from ._middleware.denial import build_denial
 from ._middleware.guard import Guard, validate_client
 from ._middleware.options import Options, find_async_options
 from ._middleware.origin import Origin
+from ._middleware.shared_caches import headers_to_add
 from ._middleware.wsgi_body import settle_on_close
 
 __all__ = ["RateLimitMiddleware"]
@@ -29,11 +30,11 @@ class RateLimitMiddleware:
             raise TypeError(f"{names[0]} must be a function that is not async under WSGI")
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        call = self._guard.build_call(environ, Origin.from_environ(environ), environ)
+        call = self._guard.build_call(environ, Origin.from_environ(environ))
         if call is None:
             return self._app(environ, start_response)
 
-        decision = self._guard.decide(call)
+        decision = self._guard.decide(call, environ)
         environ["tidegate.rate_limit"] = decision
         if not decision.allowed:
             denial = build_denial(decision, environ.get("HTTP_ACCEPT", ""))
@@ -43,7 +44,7 @@ class RateLimitMiddleware:
         def start_with_headers(
             status: str, headers: list[tuple[str, str]], exc_info: Any = None
         ) -> Callable[[bytes], object]:
-            return start_response(status, [*headers, *decision.headers.items()], exc_info)
+            return start_response(status, [*headers, *headers_to_add(decision, headers).items()], exc_info)
 
         allowed = AllowedRequest(self._client, decision)
         try:

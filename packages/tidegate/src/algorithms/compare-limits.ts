@@ -29,6 +29,11 @@ export function keptCounts(
   });
 }
 
+/** Returns the index of the bucket in `limits` that is another version of the bucket `old`, or -1. */
+export function findBucketVersion(old: CompiledLimit, limits: readonly CompiledLimit[]): number {
+  return isBucket(old) ? keptCounts([old], limits).indexOf(0) : -1;
+}
+
 function identityOf(limit: CompiledLimit): LimitIdentity {
   // The limits of a state all count one unit, so only permits need to be told apart.
   const unit = isPermits(limit) ? "permits" : "";
@@ -49,7 +54,6 @@ function familyOf(limit: CompiledLimit): string {
     case "token-bucket":
     case "leaky-bucket":
       return "bucket";
-    // A small sliding window is counted as a log.
     case "sliding-window":
     case "sliding-log":
       return `sliding ${limit.windowUs}`;

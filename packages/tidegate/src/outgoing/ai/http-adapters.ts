@@ -3,16 +3,20 @@
 
 import { validateFunction, validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
-import { APIS, NO_MODEL_PATH, OLLAMA_PATH } from "./apis/apis.ts";
+import { APIS, NO_MODEL_PATH, OLLAMA_PATH, PAID_PATHS } from "./apis/apis.ts";
+import { UsageAsker } from "./ask-for-usage.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall } from "./denied-call.ts";
 import { parseObject } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
-import { type Send, sendCounted } from "./send-counted.ts";
+import { sendCounted } from "./send-counted.ts";
 
 /** Options of `limitAnthropic`. */
 export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
-  /** For a POST that no budget counts, such as one for an image: "pass" with a warning (default), or "reject". */
+  /**
+   * For a POST that no budget counts: "pass" with a warning, or "reject". By default, it passes, unless it costs money
+   * as an image does, and a budget counts money.
+   */
   readonly otherPaths?: "pass" | "reject";
 }
 
@@ -31,6 +35,8 @@ export interface AnthropicRequest {
   readonly signal?: AbortSignal | null | undefined;
 }
 
+type Send = () => Promise<Response>;
+
 /** An HTTP request that has not been sent yet. */
 interface HttpCall {
   readonly request: Omit<AnthropicRequest, "body">;
@@ -38,6 +44,8 @@ interface HttpCall {
   readonly passOn: Send;
   /** Returns the body, or a promise of it. Reading may use the body up, so the request then needs another `send`. */
   readonly openBody: () => { readonly body: unknown; readonly send: Send };
+  /** Sends a copy of the request with another body. Absent if the adapter has no API that needs it. */
+  readonly sendWith?: (text: string) => Promise<Response>;
 }
 
 /**
@@ -69,8 +77,20 @@ export function limitModelFetch<Name extends string>(
       const send = () => innerFetch(original, { ...init, body: null });
       return { body: original.clone().text(), send };
     };
-    return intercept({ request, passOn, openBody });
+    const sendWith = (text: string) =>
+      innerFetch(input, withOtherBody(init, request.headers, text));
+    return intercept({ request, passOn, openBody, sendWith });
   };
+}
+
+function withOtherBody(init: RequestInit | undefined, headers: Headers, body: string): RequestInit {
+  // `init` may be a Request, whose fields are getters that a copy would lose.
+  const copy = { ...init, method: "POST", body };
+  if (init?.signal) copy.signal = init.signal;
+
+  const otherHeaders = new Headers(headers);
+  otherHeaders.delete("content-length");
+  return { ...copy, headers: otherHeaders };
 }
 
 /**
@@ -101,21 +121,35 @@ function createInterceptor(
   extraOptions: string[] = [],
 ): (call: HttpCall) => Promise<Response> {
   const budget = new Budget(owner, options, ["otherPaths", ...extraOptions]);
-  const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "reject"]);
+  const { otherPaths } = options;
+  if (otherPaths !== undefined) validateWord("otherPaths", otherPaths, ["pass", "reject"]);
 
-  return async ({ request, passOn, openBody }) => {
+  const usageAsker = new UsageAsker();
+
+  return async ({ request, passOn, openBody, sendWith }) => {
     if (request.method?.toUpperCase() !== "POST") return passOn();
 
     // The base only lets a relative URL be parsed.
     const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
     const api = APIS.find((candidate) => candidate.path.test(path));
     if (api !== undefined) {
-      const { body, send } = openBody();
-      return sendCounted(budget, api, { request, send, body: parseObject(await body) });
+      const opened = openBody();
+      const text = (await opened.body) as string;
+      const body = parseObject(text);
+      const send = async () =>
+        api.hasOptionalUsage && sendWith
+          ? usageAsker.send({ ...request, text, body, send: opened.send, sendWith })
+          : { response: await opened.send(), hasAddedUsage: false };
+      return sendCounted(budget, api, { request, send, body });
     }
     if (NO_MODEL_PATH.test(path)) return passOn();
 
     const notCounted = `A POST to …/${path.split("/").at(-1)} is not counted against any budget.`;
+    const isPaid = otherPaths === undefined && PAID_PATHS.some((paid) => paid.test(path));
+    if (isPaid && (await budget.mayCountMoney())) {
+      const message = `${notCounted} It would escape the budget of money. To allow that, set otherPaths: "pass".`;
+      return new DeniedCall(400, message, null).toResponse({ isOllama: false });
+    }
     if (otherPaths === "reject") {
       return new DeniedCall(400, notCounted, null).toResponse({ isOllama: OLLAMA_PATH.test(path) });
     }

@@ -5,7 +5,7 @@
 // Two nodes share the store. `nodes.allowed(times, key, node)` sends checks, and counts the allowed ones.
 
 import assert from "node:assert/strict";
-import { calendarWindow, fixedWindow, type PolicyOptions, slidingWindow } from "tidegate";
+import { calendarWindow, fixedWindow, type PolicyOptions } from "tidegate";
 import { test } from "vitest";
 import { BUCKET, COUNT_NODES_MS, createHybridNodes } from "./hybrid-nodes.ts";
 
@@ -57,15 +57,6 @@ for (const { name, policy, limit } of EXACT_POLICIES) {
     await nodes.close();
   });
 }
-
-test("a small sliding window is counted as a log", async () => {
-  const nodes = await createNodes({ limits: [slidingWindow({ limit: 20, window: "1m" })] });
-  await nodes.allowed(20);
-
-  // A log returns all 20 units exactly one window later. Two counters would only estimate that time.
-  assert.equal((await nodes.check("k")).retryAfterMs, 60_000);
-  await nodes.close();
-});
 
 test("on credit, peek says that it estimates, and usage is rejected, by the key's plan", async () => {
   const { limiter, close } = await createNodes({ limits: [BUCKET], plans: { pro: [month] } });

@@ -4,7 +4,9 @@
 -- It handles a key that is new, or was last written under the same plain limits (buckets and windows). It builds the
 -- new value while it reads the old one, limit by limit:
 --
---   header of the policy | state of each limit, as doubles | optionally a ledger of reservations, see ledger.lua
+--   header of the policy | state of each limit, as doubles | optional ledger | optional trailer
+--
+-- The ledger has the reservations (ledger.lua), and the trailer the spans of sliding windows (stored-spans.lua).
 --
 -- For each limit, decideLimit() reads the old state, advances it to now, takes the cost, and appends the new state to
 -- the reply and to the new value. The `result` collects the outcome, and the `cursor` walks along the policy's limits.
@@ -16,11 +18,13 @@
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local FixedWindow = require('fixed-window/arithmetic')
+local KeySpans = require('sliding-window/key-spans')
 local Ledger = require('ledger')
 local Numbers = require('numbers')
 local PlainState = require('plain-state')
 local Policies = require('policies')
 local SlidingWindow = require('sliding-window/arithmetic')
+local StoredSpans = require('sliding-window/stored-spans')
 local TokenBucket = require('token-bucket/arithmetic')
 local WindowCount = require('window-count')
 
@@ -50,6 +54,16 @@ local function writeState(result, cursor, state, width)
   end
 end
 
+-- Adds the spans of a window to the new trailer. Each string costs time by its length, so the last section's two parts
+-- are joined only with the whole value.
+local function addSection(result, state)
+  if result.summary then
+    result.laterSections = result.older .. result.summary .. result.laterSections
+  end
+  local summary = StoredSpans.encodeSummary(state)
+  result.older, result.summary = state.older, summary
+end
+
 -- Decides the limit at the cursor, and moves the cursor to the next one.
 local function decideLimit(result, cursor, oldValue, cost, mode)
   -- plainLimit() is a directive of the linker (scripts/lua/README.md). It picks the algorithm by the code at `limitAt`,
@@ -66,6 +80,9 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
 
   -- The state of a new key is all zeros.
   local state = { 0, 0, 0, 0, 0, 0 }
+  if algorithm.hasSpans then
+    KeySpans.clear(state)
+  end
   if oldValue then
     if not Numbers.fitIn(oldValue, result.offset, algorithm.width) then
       result.isDeferred = true
@@ -76,6 +93,16 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
     if not PlainState.isValid(state, algorithm.width) then
       result.isDeferred = true
       return
+    end
+
+    if algorithm.hasSpans then
+      -- Counters without their spans are left to the second stage.
+      local before = StoredSpans.readSection(state, oldValue, cursor.lastAt)
+      if not before then
+        result.isDeferred = true
+        return
+      end
+      cursor.lastAt = before
     end
 
     local oldEnd = algorithm.unusedFrom(limit, state)
@@ -100,12 +127,18 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
     result.periodStart = later(state[WindowCount.START], result.periodStart)
   end
 
-  PlainState.pushToReply(limit, state, algorithm.width, mode.isCheck)
+  if algorithm.hasSpans then
+    PlainState.pushSpansToReply(limit, state, waitUs, mode.isCheck)
+    addSection(result, state)
+  else
+    PlainState.pushToReply(limit, state, algorithm.width, mode.isCheck)
+  end
   writeState(result, cursor, state, algorithm.width)
 end
 
 -- Copies the ledger of the old value to the new one. It keeps the key alive until its own end.
 local function keepLedger(result, oldValue)
+  result.valueWithLedger = oldValue
   local ledgerEnd = Ledger.readEnd(oldValue, result.offset)
   if not (ledgerEnd and isInRange(ledgerEnd)) then
     result.isDeferred = true
@@ -133,6 +166,10 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
     offset = #header + 1, -- the next byte of the old value; in the end, the first of its ledger
     mayHaveHolds = false, -- whether reservations may hold units of the key
     periodStart = 0, -- the start of the newest fixed or calendar window
+    valueWithLedger = nil, -- if the old value has a ledger: that value, without its trailer
+    older = nil, -- the new trailer, see addSection()
+    summary = nil,
+    laterSections = '',
   }
 
   -- A key with a block, another plan or other limits has another header.
@@ -145,15 +182,23 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
     lastItemAt = Policies.firstChecksAt(policyAt) - 1,
     pendingFirst = nil, -- see writeState()
     pendingSecond = nil,
+    lastAt = oldValue and #oldValue, -- the last byte of the old value before the sections that have been read
   }
   while hasMoreLimits(cursor) and not result.isDeferred do
     decideLimit(result, cursor, oldValue, cost, mode)
   end
 
-  if oldValue and #oldValue >= result.offset and not result.isDeferred then
-    keepLedger(result, oldValue)
+  if oldValue and cursor.lastAt >= result.offset and not result.isDeferred then
+    keepLedger(result, result.summary and string.sub(oldValue, 1, cursor.lastAt) or oldValue)
   end
   return result
+end
+
+-- Completes the new value in a result of decide(), once its ledger is final.
+function PlainKey.appendSpans(result)
+  if result.summary then
+    result.value = result.value .. result.older .. result.summary .. result.laterSections
+  end
 end
 
 return PlainKey

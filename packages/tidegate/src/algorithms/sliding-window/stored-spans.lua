@@ -1,0 +1,160 @@
+-- The stored form of sliding windows. Twin of stored-counters.ts.
+--
+-- The three numbers of a state are two clock-aligned counters, which is all that Tidegate 0.1 knows. We keep them up to
+-- date, and append the spans to the value. This trailer has a section for each window, and is read from its end:
+--
+--   section   older spans | total | newest span | size of an older span | bytes of the older spans | checksum
+--
+-- Version 0.1 drops the trailer when it writes a key, or else copies it as a part of the ledger, for which it must be a
+-- multiple of 8 bytes. Its changes then show in the checksum of the counters. A window without a valid section is
+-- converted from its counters, so both versions can share a key. The checksum is the only negative number in a value,
+-- and so marks a section.
+
+local Call = require('call')
+local KeySpans = require('sliding-window/key-spans')
+local Numbers = require('numbers')
+local WindowCount = require('window-count')
+local WindowSpan = require('sliding-window/window-span')
+
+local StoredSpans = {}
+
+local now, isInRange = Call.now, Numbers.isInRange
+
+-- The start of the current window, the units taken in it, and those taken in the previous one.
+local START, COUNT = WindowCount.START, WindowCount.COUNT
+local PREVIOUS = 3
+
+-- All of a section but its older spans.
+local SUMMARY_FORMAT, SUMMARY_BYTES = '<ddddHHI4d', 48
+
+-- The counters
+
+function StoredSpans.advanceCounters(limit, state)
+  local passedUs = now - state[START]
+  if passedUs >= limit.windowUs then
+    state[PREVIOUS] = passedUs < 2 * limit.windowUs and state[COUNT] or 0
+    state[COUNT] = 0
+    state[START] = now - now % limit.windowUs
+  elseif -passedUs > limit.windowUs then
+    -- The clock was stepped back.
+    state[START] = now - now % limit.windowUs
+  end
+end
+
+-- Adds units to the counter for their time.
+function StoredSpans.count(state, units, time)
+  if time >= state[START] then
+    state[COUNT] = state[COUNT] + units
+  else
+    state[PREVIOUS] = state[PREVIOUS] + units
+  end
+end
+
+-- The time of the units is only roughly known, so their counter may have fewer.
+function StoredSpans.uncount(state, units, time)
+  StoredSpans.count(state, -units, time)
+  state[COUNT], state[PREVIOUS] = math.max(state[COUNT], 0), math.max(state[PREVIOUS], 0)
+end
+
+-- Returns the instant from which neither the counters nor the spans have units. Version 0.1 expects a key to last until
+-- the end of the window after its last request.
+function StoredSpans.endOf(limit, state)
+  return (state[COUNT] > 0 or state.total > 0 and state.last >= state[START]) and state[START] + 2 * limit.windowUs
+    or (state[PREVIOUS] > 0 or state.total > 0) and state[START] + limit.windowUs
+    or 0
+end
+
+local function spread(units, first, last)
+  return { first = first, last = last, units = units, steps = WindowSpan.countSteps(units, 1) }
+end
+
+-- Gives a state one span for each counter, over the part of its window that lies before now.
+local function convertCounters(limit, state)
+  local start, windowUs = state[START], limit.windowUs
+  -- The estimate rounds up, so the first unit of the previous window leaves only after one step.
+  local previousFirst = start - windowUs + math.floor((windowUs - 1) / state[PREVIOUS])
+  local last = math.max(math.min(now, start + windowUs) - 1, start)
+  KeySpans.replaceAll(state, { spread(state[PREVIOUS], previousFirst, start - 1), spread(state[COUNT], start, last) })
+end
+
+-- The trailer
+
+local function checksumOf(state)
+  return -1 - state[START] - state[COUNT] - state[PREVIOUS]
+end
+
+-- Fills a state, which has only its counters so far, from the section of `text` that ends with the byte `lastAt`.
+-- Returns the byte before the section; nil if it is missing, outdated or malformed.
+function StoredSpans.readSection(state, text, lastAt)
+  local olderEnd = lastAt - SUMMARY_BYTES
+  if olderEnd < 0 then
+    return nil
+  end
+
+  local total, first, last, units, steps, spanBytes, olderBytes, checksum =
+    struct.unpack(SUMMARY_FORMAT, text, olderEnd + 1)
+  local before = olderEnd - olderBytes
+  local hasValidNumbers = steps <= units and units <= total and isInRange(last - first + total)
+  if not (checksum == checksumOf(state) and before >= 0 and hasValidNumbers) then
+    return nil
+  end
+
+  state.total, state.first, state.last, state.units, state.steps = total, first, last, units, steps
+  if olderBytes > 0 then
+    if not KeySpans.isValidSize(spanBytes, olderBytes) then
+      return nil
+    end
+    state.older, state.spanBytes = string.sub(text, before + 1, olderEnd), spanBytes
+  end
+  return before
+end
+
+-- Returns the part of a section after `state.older`.
+function StoredSpans.encodeSummary(state)
+  local first, last, units, steps = state.first, state.last, state.units, state.steps
+  local checksum = checksumOf(state)
+  return struct.pack(SUMMARY_FORMAT, state.total, first, last, units, steps, state.spanBytes, #state.older, checksum)
+end
+
+-- The second stage of the script uses the rest, for all limits of a key at once.
+
+-- Returns a value without its trailer, and the trailer.
+function StoredSpans.split(value)
+  local lastAt = #value
+  while lastAt > SUMMARY_BYTES do
+    local olderBytes, checksum = struct.unpack('<I4d', value, lastAt - 11)
+    if not (checksum < 0 and olderBytes < lastAt - SUMMARY_BYTES) then
+      break
+    end
+    lastAt = lastAt - SUMMARY_BYTES - olderBytes
+  end
+
+  if lastAt == #value then
+    return value, ''
+  end
+  return string.sub(value, 1, lastAt), string.sub(value, lastAt + 1)
+end
+
+function StoredSpans.readAll(limits, states, trailer)
+  local lastAt = #trailer
+  for index = 1, #limits do
+    if limits[index].hasSpans then
+      KeySpans.clear(states[index])
+      lastAt = lastAt and StoredSpans.readSection(states[index], trailer, lastAt)
+      if not lastAt then
+        convertCounters(limits[index], states[index])
+      end
+    end
+  end
+end
+
+function StoredSpans.appendAll(value, limits, states)
+  for index = #limits, 1, -1 do
+    if limits[index].hasSpans then
+      value = value .. states[index].older .. StoredSpans.encodeSummary(states[index])
+    end
+  end
+  return value
+end
+
+return StoredSpans
