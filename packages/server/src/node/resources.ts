@@ -147,8 +147,8 @@ export const change = resource("Change", {
   ...origin.entries,
   kind: about(
     v.picklist(CHANGE_KINDS),
-    "What was changed. The kind `plan` is an override that only assigns a plan to a key. A key's plan " +
-      "changes independently of its other override, such as a block.",
+    "What was changed. The kind `plan` is an override that only assigns a plan to a key. A key's plans, " +
+      "limits and block change independently of each other.",
   ),
   policy: text(),
   key: v.optional(

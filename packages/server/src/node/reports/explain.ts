@@ -49,7 +49,8 @@ export async function explain(
     ? "The override decides; no count is needed."
     : describeFreshness(node, decision, livePolicy.coordination);
 
-  const limits = readLimits(node, { ...request, plan: decision.plan }, override);
+  const plan = override?.blocked ? findPlanUnderBlock(node, request) : decision.plan;
+  const limits = readLimits(node, { ...request, plan }, override);
   const outlook = buildOutlook(decision, limits.applied);
 
   const remarks: Remarks = {
@@ -65,7 +66,7 @@ export async function explain(
     ...request,
     key: policies.hashOverrideKey(policy, request.key),
     code: showCode(policies, policy),
-    plan: override?.blocked ? findPlanUnderBlock(node, request) : decision.plan,
+    plan,
     ...describePast(history, override?.blocked ? [] : limits.applied),
     summary: summary.join(" "),
     ...outlook,
