@@ -26,12 +26,18 @@ const OVERRIDE_STEPS: Step[] = [
     output: /burst of 500.* until 2/,
   },
   { line: "explain api a", output: /^Allowed: .* 500 of 500 left.*by ada \(as local\)/s },
-  { line: "block api a --reason r", output: /with revision 2 \(--revision/, exitCode: 2 },
   {
-    line: "block api a --reason r --revision 2",
+    line: "override set api a --unlimited --reason r",
+    output: /with revision 2 \(--revision/,
+    exitCode: 2,
+  },
+  {
+    line: "block api a --reason r",
     output: /^Change #3: override of "a" in api: blocked.*undo 3 /s,
   },
   { line: "override list api", output: /"a": blocked/ },
+  { line: "override remove api a --reason r", output: /removed; the key keeps #2: burst of 500/ },
+  { line: "override set api a --unlimited --reason r --revision 4", output: /unlimited/ },
   { line: "override remove api a --reason r", output: /removed/ },
   {
     line: "undo 44 --reason r",

@@ -37,7 +37,7 @@ test("a plan is no conflict: it goes below blocks and others' limits, and replac
   assert.deepEqual(await limits(), { ...PROTECTED, raisedByBilling: 5 });
 });
 
-test("limits in a batch go below a block, and conflict with the file and with another author's limits", async (context) => {
+test("limits in a batch go below a block, and conflict with the file and other authors", async (context) => {
   const { batchAsBilling, limits } = await startWithPlans(context);
 
   const { conflicts } = await batchAsBilling({ set: RAISE_ALL_TO_7 });
@@ -59,7 +59,7 @@ test("a batch with a revision from before another author's change is rejected", 
   );
 });
 
-test("a batch removes only plans and its own limits, but with the latest revision replaces all but a changed block", async (context) => {
+test("a batch removes only plans and its own limits, and replaces others with a revision", async (context) => {
   const { node, batchAsBilling, limits } = await startWithPlans(context);
   const { revision } = await batchAsBilling({ set: RAISE_ALL_TO_7 });
 
