@@ -82,7 +82,9 @@ test("a denied customer is found and gets a higher limit, by keyboard alone", as
   assert.ok((await overrideOf(node)).until, "an override ends by default");
 
   await typeInto(page.getByRole("button", { name: "Block" }), "\n");
-  await typeInto(page.getByLabel("Ends after"), "10m");
+  await tabTo(page.getByLabel("Ends after"));
+  await page.keyboard.press("ControlOrMeta+A");
+  await page.keyboard.type("10m");
   await typeInto(page.getByLabel("Reason"), "ticket 8\n");
   await see(page, /then the key returns to #1: burst of 1,000/);
 });
