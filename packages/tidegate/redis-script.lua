@@ -1386,9 +1386,9 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 107 then
+    if n <= 108 then
       if n <= 61 then
         if n <= 38 then
           if n <= 26 then
@@ -1402,7 +1402,7 @@ if nextKey or list and list[commandAt] then
                         local header = policies[policyAt2 + 1]
                         local choiceEnd = find(header, '@', 1, true) or 0
                         local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[160](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasSpans = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[162](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasSpans = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                         local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
                         while at < checksAt do
                           local item = policies[at]
@@ -1454,9 +1454,9 @@ if nextKey or list and list[commandAt] then
                           local costs = checksByKey[position]
                           if type(costs) == 'table' then
                             for _2, cost in ipairs(costs) do
-                              F[143](position, cost) -- checkOnce
+                              F[145](position, cost) -- checkOnce
                             end
-                          elseif costs then F[143](position, costs == true and 1 or costs) end -- checkOnce
+                          elseif costs then F[145](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
                     end
@@ -1469,28 +1469,28 @@ if nextKey or list and list[commandAt] then
                           run = F[9] -- Take.run
                           break
                         elseif letter == 's' then
-                          run = F[121] -- Settle.run
+                          run = F[123] -- Settle.run
                           break
                         elseif letter == 'c' then
-                          run = F[198] -- TakeOrCharge.run
+                          run = F[200] -- TakeOrCharge.run
                           break
                         elseif letter == 'e' then
                           run = F[97] -- Extend.run
                           break
                         elseif letter == 'g' then
-                          run = F[156] -- Give.run
+                          run = F[158] -- Give.run
                           break
                         elseif letter == 'z' then
-                          run = F[180] -- ResetKey.run
+                          run = F[182] -- ResetKey.run
                           break
                         elseif letter == 'b' then
-                          run = F[144] -- blockKey
+                          run = F[146] -- blockKey
                           break
                         elseif letter == 'u' then
-                          run = F[200] -- Usage.run
+                          run = F[202] -- Usage.run
                           break
                         end
-                        run = F[145] -- peekKeys
+                        run = F[147] -- peekKeys
                       until true
                       local parts = { nil }
                       local partAt = commandAt2 + 3
@@ -1507,9 +1507,9 @@ if nextKey or list and list[commandAt] then
                       end
                       local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                       local nextAt = argumentsAt + list[commandAt2 + 2]
-                      local levelsBefore = hasAnyThresholds and F[158](parts) -- Levels.ofParts
+                      local levelsBefore = hasAnyThresholds and F[160](parts) -- Levels.ofParts
                       run(parts, unpack(list, argumentsAt, nextAt - 1))
-                      if levelsBefore then F[159](levelsBefore, F[158](parts)) end -- Levels.push, Levels.ofParts
+                      if levelsBefore then F[161](levelsBefore, F[160](parts)) end -- Levels.push, Levels.ofParts
                       commandAt2 = nextAt
                     end
                     for position = 1, #byKey do
@@ -1519,7 +1519,7 @@ if nextKey or list and list[commandAt] then
                           local value, neededUntil
                           repeat
                             local header, neededUntil2 = key.policy.header, 0
-                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[164](key) end -- Metadata.encodeHeader
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[166](key) end -- Metadata.encodeHeader
                             local states, limits = '', key.policy.limits
                             for index = 1, #limits do
                               states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1528,7 +1528,7 @@ if nextKey or list and list[commandAt] then
                             if ledger and now < ledger.ends then
                               local ledger2 = key.ledger
                               local refunds = ledger2.refunds
-                              if refunds and type(refunds) ~= 'string' then refunds = F[178](refunds, key.policy) end -- Refunds.encode
+                              if refunds and type(refunds) ~= 'string' then refunds = F[180](refunds, key.policy) end -- Refunds.encode
                               local ends = ledger2.ends
                               local resetAt = ledger2.resetAt
                               local entries = ledger2.entries
@@ -1644,7 +1644,7 @@ if nextKey or list and list[commandAt] then
                   end
                   F[4] = function(text, offset, count, format) -- Numbers.read
                     if count > 7000 then return nil end
-                    local numbers = { unpackNumbers(format or F[106](count), text, offset) } -- Numbers.formatOf
+                    local numbers = { unpackNumbers(format or F[108](count), text, offset) } -- Numbers.formatOf
                     numbers[count + 1] = nil
                     for index = 1, count do
                       local number = numbers[index]
@@ -1704,7 +1704,7 @@ if nextKey or list and list[commandAt] then
                       local waits, units = details.waits, details.units
                       for index, limit in ipairs(key.policy.limits) do
                         local mark = units and F[105](key, index)[limit.algorithm.mark] or 0 -- KeyState.summarize
-                        if details.refunds and limit.isTokenBucket then mark = F[174](details.refunds[index], mark) end -- Refunds.issueMark
+                        if details.refunds and limit.isTokenBucket then mark = F[176](details.refunds[index], mark) end -- Refunds.issueMark
                         do
                           local waitUs = waits and waits[index] or 0
                           do
@@ -1774,28 +1774,28 @@ if nextKey or list and list[commandAt] then
                         options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = nil
                         break
                       end
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[115](position, ttlUs, request, hash), isReservation, waiter and F[167](waiter), served, tombstoneAt and values[tombstoneAt] and F[123](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter, options_served, options_tombstone = permit ~= '' and permit, isNewPermit, receiptUs, position and F[117](position, ttlUs, request, hash), isReservation, waiter and F[169](waiter), served, tombstoneAt and values[tombstoneAt] and F[125](tombstoneAt) -- Records.fromArguments, OldestWaiters.decodeWaiter, Tombstones.read
                     until true
                     if options_tombstone == 'cancelled' then
-                      F[129](3, now + 1000) -- pushRetryStatus
-                      F[127](parts) -- Answers.pushPeeks
+                      F[131](3, now + 1000) -- pushRetryStatus
+                      F[129](parts) -- Answers.pushPeeks
                       return
                     elseif options_tombstone == 'released' then options_permit, options_isReservation = false, false end
                     local isRetry
                     repeat
-                      if options_record and values[options_record.position] and F[131](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      if options_record and values[options_record.position] and F[133](parts, options_record, options_permit) then -- Answers.repeatRecorded
                         isRetry = true
                         break
                       end
-                      isRetry = options_permit and not options_isNewPermit and F[132](parts, options_permit) -- Answers.repeatHeld
+                      isRetry = options_permit and not options_isNewPermit and F[134](parts, options_permit) -- Answers.repeatHeld
                     until true
                     if isRetry then return end
                     local waitUs, delays = 0, nil
-                    if not options_served then waitUs, delays = F[126](parts, options_waiter) end -- Waits.decide
+                    if not options_served then waitUs, delays = F[128](parts, options_waiter) end -- Waits.decide
                     local isAllowed = waitUs == 0
                     if options_waiter then
                       for _2, queue in ipairs(options_waiter.queues) do
-                        local oldest = F[168](queue) -- readOldest
+                        local oldest = F[170](queue) -- readOldest
                         local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                         if isAllowed then
                           if isSameLimiter then
@@ -1838,11 +1838,11 @@ if nextKey or list and list[commandAt] then
                                 local charged = 0
                                 for at = 2, #list2, 2 do
                                   local span = { units = list2[at], ends = now + list2[at + 1] }
-                                  charged = charged + F[122](limit, state, span, list2[1]) -- chargeSpan
+                                  charged = charged + F[124](limit, state, span, list2[1]) -- chargeSpan
                                 end
                                 unitsByLimit[index2] = charged
                               end
-                              if key.policy.hasCounts then F[166](key) end -- Metadata.storeChoice
+                              if key.policy.hasCounts then F[168](key) end -- Metadata.storeChoice
                             end
                             F[103](key, cost) -- KeyState.chargeInactive
                           else
@@ -1885,7 +1885,8 @@ if nextKey or list and list[commandAt] then
                           end
                         end
                       else
-                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[169](options_waiter, index) -- OldestWaiters.isBehind
+                        F[107](key, part.cost, key.policy.hasPermits and options_permit) -- KeyState.recordDenied
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[171](options_waiter, index) -- OldestWaiters.isBehind
                         local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                         hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                       end
@@ -1898,7 +1899,7 @@ if nextKey or list and list[commandAt] then
                         local recordedParts2 = table.concat(recordedParts)
                         local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                         local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                        local shortened = F[115](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        local shortened = F[117](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                         F[12](shortened, 'D', recordedParts2) -- Records.write
                       end
                     end
@@ -1915,7 +1916,7 @@ if nextKey or list and list[commandAt] then
                     end
                     F[103](key, cost) -- KeyState.chargeInactive
                     local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[166](key) end -- Metadata.storeChoice
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[168](key) end -- Metadata.storeChoice
                   end
                 end
               elseif n <= 14 then
@@ -1927,7 +1928,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(reference, status, encodedParts) -- Records.write
                   local ttlUs = reference.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
-                  F[118](reference.position, head .. encodedParts, ttlUs) -- Records.store
+                  F[120](reference.position, head .. encodedParts, ttlUs) -- Records.store
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1971,7 +1972,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[177](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[179](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -2937,9 +2938,9 @@ if nextKey or list and list[commandAt] then
             return math.max(delayUs - leadUs, 0)
           end
         end
-      elseif n <= 95 then
-        if n <= 89 then
-          if n <= 86 then
+      elseif n <= 96 then
+        if n <= 90 then
+          if n <= 87 then
             if n <= 85 then
               F[85] = function(limit, state, span, takesDebt) -- TokenBucket.chargeSpan
                 local level = math.min(math.max(span.ends - now, 0) * limit.rate / limit.periodUs, span.units)
@@ -2950,15 +2951,15 @@ if nextKey or list and list[commandAt] then
                 state[1] = state[1] - math.floor(math.max(taken - level, 0) * limit.periodUs / limit.rate)
                 return taken
               end
-            else
+            elseif n <= 86 then
               F[86] = function(limit, state) -- TokenBucket.levelOf
                 local level = ((state[1] - now) * limit.rate + state[2] % limit.rate) / limit.periodUs
                 return math.min(level, F[80](limit, state)) -- ceilingOf
               end
-            end
-          elseif n <= 87 then
-            F[87] = function(limit, state, capacity) -- TokenBucket.excessOver
-              return math.max((state[2] - state[2] % limit.rate) / limit.rate - capacity, 0)
+            else
+              F[87] = function(limit, state, capacity) -- TokenBucket.excessOver
+                return math.max((state[2] - state[2] % limit.rate) / limit.rate - capacity, 0)
+              end
             end
           elseif n <= 88 then
             F[88] = function(limit, state, level) -- TokenBucket.setLevel
@@ -2967,31 +2968,31 @@ if nextKey or list and list[commandAt] then
               local refilled = math.max(units - level, 0)
               state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
             end
-          else
+          elseif n <= 89 then
             F[89] = function(_limit, state) -- WindowCount.consumed
               return state[2]
             end
-          end
-        elseif n <= 92 then
-          if n <= 90 then
+          else
             F[90] = function(_limit, state, units) -- WindowCount.take
               state[2] = state[2] + units
             end
-          elseif n <= 91 then
+          end
+        elseif n <= 93 then
+          if n <= 91 then
             F[91] = function(_limit, state, units) -- WindowCount.charge
               local capped = math.min(state[2] + units, 4000000000000000)
               state[2] = math.max(state[2], capped)
             end
-          else
+          elseif n <= 92 then
             F[92] = function(state, units) -- WindowCount.takeUpTo
               local added = math.max(math.min(units, 4000000000000000 - state[2]), 0)
               state[2] = state[2] + added
               return added
             end
-          end
-        elseif n <= 93 then
-          F[93] = function(_limit, state, units, takenAt) -- WindowCount.give
-            if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
+          else
+            F[93] = function(_limit, state, units, takenAt) -- WindowCount.give
+              if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
+            end
           end
         elseif n <= 94 then
           F[94] = function(limit) -- Algorithms.newState
@@ -3003,7 +3004,7 @@ if nextKey or list and list[commandAt] then
             if limit.hasSpans then F[61](numbers) end -- KeySpans.clear
             return numbers
           end
-        else
+        elseif n <= 95 then
           F[95] = function(state) -- Algorithms.copyState
             local copy = {}
             for name, value in pairs(state) do
@@ -3011,18 +3012,18 @@ if nextKey or list and list[commandAt] then
             end
             return copy
           end
+        else
+          F[96] = function(name) -- Entries.delete
+            if call('EXISTS', name) == 1 then call('DEL', name) end
+          end
         end
-      elseif n <= 101 then
-        if n <= 98 then
-          if n <= 96 then
-            F[96] = function(name) -- Entries.delete
-              if call('EXISTS', name) == 1 then call('DEL', name) end
-            end
-          elseif n <= 97 then
+      elseif n <= 102 then
+        if n <= 99 then
+          if n <= 97 then
             F[97] = function(parts, permitId, hasOnlyPermits) -- Extend.run
               local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[114](part.position, permitId) -- Permits.extend
+                holdsPermit[part] = F[116](part.position, permitId) -- Permits.extend
               end
               local outcome = 0
               for _2, part in ipairs(parts) do
@@ -3078,7 +3079,7 @@ if nextKey or list and list[commandAt] then
                             part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[120](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[122](parts) -- indexByKeyName
                           part2 = parts.byKeyName[keyName]
                         until true
                         if part2 and record_status == 'A' then
@@ -3172,7 +3173,7 @@ if nextKey or list and list[commandAt] then
                       found = 2
                       break
                     end
-                    F[119](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    F[121](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isPermitLost and 2 or 1
                   until true
                   if outcome == 0 or found == 2 then outcome = found end
@@ -3192,7 +3193,7 @@ if nextKey or list and list[commandAt] then
               end
               F[20](parts) -- Answers.pushStates
             end
-          else
+          elseif n <= 98 then
             F[98] = function(key) -- Holds.list
               local entries, holds = key.ledger and key.ledger.entries or '', {}
               for offset = 1, #entries, 40 do
@@ -3201,15 +3202,15 @@ if nextKey or list and list[commandAt] then
               end
               return holds
             end
-          end
-        elseif n <= 99 then
-          F[99] = function(key, since) -- Holds.heldUnits
-            if not key.ledger then return 0 end
-            local total = 0
-            for _2, hold in ipairs(F[98](key)) do -- Holds.list
-              if not since or hold.periodStart >= since then total = total + hold.units end
+          else
+            F[99] = function(key, since) -- Holds.heldUnits
+              if not key.ledger then return 0 end
+              local total = 0
+              for _2, hold in ipairs(F[98](key)) do -- Holds.list
+                if not since or hold.periodStart >= since then total = total + hold.units end
+              end
+              return total
             end
-            return total
           end
         elseif n <= 100 then
           F[100] = function(key, offset) -- readStates
@@ -3228,14 +3229,14 @@ if nextKey or list and list[commandAt] then
             if states and key.policy.hasSpans then F[72](limits, states, key.trailer) end -- StoredSpans.readAll
             return states, offset
           end
-        else
+        elseif n <= 101 then
           F[101] = function(key) -- readUnusualValue
             local policy, value = key.policy, key.value
             local rulesAt
             repeat
               local offset = 1
               if string.sub(key.value, 1, #'!') == '!' then
-                offset = F[162](key) -- readBlockAndInactive
+                offset = F[164](key) -- readBlockAndInactive
                 if not offset then
                   rulesAt = nil
                   break
@@ -3246,7 +3247,7 @@ if nextKey or list and list[commandAt] then
                 rulesAt = offset
                 break
               end
-              F[161](key).choice = choice -- unshare
+              F[163](key).choice = choice -- unshare
               rulesAt = rulesAt2
             until true
             if not rulesAt then return false end
@@ -3256,31 +3257,31 @@ if nextKey or list and list[commandAt] then
             if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
               states, ledgerAt = F[100](key, statesAt) -- readStates
             else
-              states, ledgerAt = F[141](key, rulesAt) -- ChangedLimits.carryOver
+              states, ledgerAt = F[143](key, rulesAt) -- ChangedLimits.carryOver
             end
             if not states then return false end
             key.states = states
             if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
             return true
           end
-        end
-      elseif n <= 104 then
-        if n <= 102 then
+        else
           F[102] = function(limit, state, units) -- unitsToTake
             if not (limit.isSoft and limit.isTokenBucket) then return units end
             local left = limit.capacity - limit.algorithm.consumed(limit, state)
             return math.min(units, math.max(left, 0))
           end
-        elseif n <= 103 then
+        end
+      elseif n <= 105 then
+        if n <= 103 then
           F[103] = function(key, units) -- KeyState.chargeInactive
             if key.metadata.inactiveUntil > 0 then
               repeat
                 local metadata = key.metadata
                 if units == 0 or not (metadata.inactive or find(metadata.inactiveText, '[tl]b,')) then break end
-                F[187](key.policy) -- Rules.nameLimits
-                local counts, isAnyCharged = F[163](key), false -- Metadata.loadInactive
+                F[189](key.policy) -- Rules.nameLimits
+                local counts, isAnyCharged = F[165](key), false -- Metadata.loadInactive
                 for _2, count in ipairs(counts) do
-                  if F[142](count, key.limits) and F[133](count) then -- isLargerBucket, isInUse
+                  if F[144](count, key.limits) and F[135](count) then -- isLargerBucket, isInUse
                     do
                       local limit = count.limit
                       if units > 0 or limit.isTokenBucket then
@@ -3292,11 +3293,11 @@ if nextKey or list and list[commandAt] then
                     isAnyCharged = true
                   end
                 end
-                if isAnyCharged then F[154](metadata, F[140](counts, {})) end -- Counts.setInactive, findInactive
+                if isAnyCharged then F[156](metadata, F[142](counts, {})) end -- Counts.setInactive, findInactive
               until true
             end
           end
-        else
+        elseif n <= 104 then
           F[104] = function(key, units) -- KeyState.charge
             for index, limit in ipairs(key.limits) do
               local state = key.states[index]
@@ -3305,39 +3306,56 @@ if nextKey or list and list[commandAt] then
             end
             F[103](key, units) -- KeyState.chargeInactive
           end
-        end
-      elseif n <= 105 then
-        F[105] = function(key, index) -- KeyState.summarize
-          local limit, state = key.limits[index], key.states[index]
-          return limit.hasSpans and { F[57](limit, state) } or state -- SlidingWindow.summarize
+        else
+          F[105] = function(key, index) -- KeyState.summarize
+            local limit, state = key.limits[index], key.states[index]
+            return limit.hasSpans and { F[57](limit, state) } or state -- SlidingWindow.summarize
+          end
         end
       elseif n <= 106 then
-        F[106] = function(count) -- Numbers.formatOf
-          return '<' .. string.rep('d', count)
+        F[106] = function(key) -- KeyState.unusedFrom
+          local latest, limits = 0, key.policy.limits
+          for index = 1, #limits do
+            local limit = limits[index]
+            local instant = limit.algorithm.unusedFrom(limit, key.states[index])
+            if instant > latest then latest = instant end
+          end
+          return latest
+        end
+      elseif n <= 107 then
+        F[107] = function(key, cost, permit) -- KeyState.recordDenied
+          local metadata = key.metadata
+          local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
+          if not asksForUnits or metadata.choice == key.policy.choice then return end
+          if math.max(F[106](key), metadata.blockedUntil, metadata.inactiveUntil) > now then F[168](key) end -- KeyState.unusedFrom, Metadata.storeChoice
         end
       else
-        F[107] = function(key, action, id) -- advanceAndRun
-          local firstUnits, firstEnd = nil, 2 ^ 1024
-          for index = 1, #key.limits do
-            local limit, state = key.limits[index], key.states[index]
-            limit.algorithm.advance(limit, state)
-            if limit.kind == 'concurrency' then
-              local units, ends = action(limit, state, id)
-              if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
-            end
-          end
-          return firstUnits, firstEnd
+        F[108] = function(count) -- Numbers.formatOf
+          return '<' .. string.rep('d', count)
         end
       end
-    elseif n <= 153 then
-      if n <= 130 then
-        if n <= 118 then
-          if n <= 112 then
-            if n <= 109 then
-              if n <= 108 then
-                F[108] = function(key, action, id) -- runOnInactive
+    elseif n <= 155 then
+      if n <= 131 then
+        if n <= 119 then
+          if n <= 113 then
+            if n <= 110 then
+              if n <= 109 then
+                F[109] = function(key, action, id) -- advanceAndRun
+                  local firstUnits, firstEnd = nil, 2 ^ 1024
+                  for index = 1, #key.limits do
+                    local limit, state = key.limits[index], key.states[index]
+                    limit.algorithm.advance(limit, state)
+                    if limit.kind == 'concurrency' then
+                      local units, ends = action(limit, state, id)
+                      if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
+                    end
+                  end
+                  return firstUnits, firstEnd
+                end
+              else
+                F[110] = function(key, action, id) -- runOnInactive
                   local isHeld = false
-                  local inactive = F[163](key) -- Metadata.loadInactive
+                  local inactive = F[165](key) -- Metadata.loadInactive
                   for _2, count in ipairs(inactive) do
                     if count.limit.kind == 'concurrency' then
                       local hasSucceeded, units = pcall(action, count.limit, count.state, id)
@@ -3346,26 +3364,28 @@ if nextKey or list and list[commandAt] then
                   end
                   return isHeld
                 end
-              else
-                F[109] = function(key, id) -- isHeldAnywhere
-                  local isHeld = key.policy.hasPermits and F[107](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
-                  if key.metadata.inactiveUntil > now and F[108](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
-                  return isHeld
-                end
               end
-            elseif n <= 110 then
-              F[110] = function(limit, state, id) -- releaseFromInactive
+            elseif n <= 111 then
+              F[111] = function(key, id) -- isHeldAnywhere
+                local isHeld = key.policy.hasPermits and F[109](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.find
+                if key.metadata.inactiveUntil > now and F[110](key, F[34], id) then return true end -- runOnInactive, Concurrency.find
+                return isHeld
+              end
+            elseif n <= 112 then
+              F[112] = function(limit, state, id) -- releaseFromInactive
                 limit.algorithm.advance(limit, state)
                 return F[35](limit, state, id) -- Concurrency.release
               end
-            elseif n <= 111 then
-              F[111] = function(key, id) -- releaseEverywhere
-                local wasHeld = key.policy.hasPermits and F[107](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
-                if key.metadata.inactiveUntil > now and F[108](key, F[110], id) then return true end -- runOnInactive, releaseFromInactive
+            else
+              F[113] = function(key, id) -- releaseEverywhere
+                local wasHeld = key.policy.hasPermits and F[109](key, F[35], id) ~= nil -- advanceAndRun, Concurrency.release
+                if key.metadata.inactiveUntil > now and F[110](key, F[112], id) then return true end -- runOnInactive, releaseFromInactive
                 return wasHeld
               end
-            else
-              F[112] = function(key) -- advancesWithoutWrites
+            end
+          elseif n <= 116 then
+            if n <= 114 then
+              F[114] = function(key) -- advancesWithoutWrites
                 if not (key.metadata == key.policy.metadata) then return false end
                 local limits = key.policy.limits
                 for index = 1, #limits do
@@ -3374,26 +3394,24 @@ if nextKey or list and list[commandAt] then
                 end
                 return true
               end
-            end
-          elseif n <= 115 then
-            if n <= 113 then
-              F[113] = function(key, id) -- Permits.find
-                local units, ends = F[107](key, F[34], id) -- advanceAndRun, Concurrency.find
+            elseif n <= 115 then
+              F[115] = function(key, id) -- Permits.find
+                local units, ends = F[109](key, F[34], id) -- advanceAndRun, Concurrency.find
                 return units and { units = units, ends = ends }
               end
-            elseif n <= 114 then
-              F[114] = function(position, id) -- Permits.extend
-                if not F[109](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
-                return F[107](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
-              end
             else
-              F[115] = function(position, ttlUs, request, hash) -- Records.fromArguments
-                if not position then return nil end
-                return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+              F[116] = function(position, id) -- Permits.extend
+                if not F[111](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+                return F[109](F[2](position), F[36], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
               end
             end
-          elseif n <= 116 then
-            F[116] = function(position) -- Records.read
+          elseif n <= 117 then
+            F[117] = function(position, ttlUs, request, hash) -- Records.fromArguments
+              if not position then return nil end
+              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+            end
+          elseif n <= 118 then
+            F[118] = function(position) -- Records.read
               local value = values[position]
               if not value then return nil end
               local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
@@ -3404,345 +3422,345 @@ if nextKey or list and list[commandAt] then
               if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
               return { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
             end
-          elseif n <= 117 then
-            F[117] = function(record) -- Records.isRefund
+          else
+            F[119] = function(record) -- Records.isRefund
               return string.sub(record.request, 1, 1) == '-'
             end
-          else
-            F[118] = function(position, value, ttlUs) -- Records.store
-              values[position] = value
-              call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
-            end
           end
-        elseif n <= 124 then
-          if n <= 121 then
-            if n <= 119 then
-              F[119] = function(position, status, ends) -- Records.setStatusAndEnd
-                local rest = string.sub(values[position], 10)
-                F[118](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+        elseif n <= 125 then
+          if n <= 122 then
+            if n <= 120 then
+              F[120] = function(position, value, ttlUs) -- Records.store
+                values[position] = value
+                call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
               end
-            elseif n <= 120 then
-              F[120] = function(parts) -- indexByKeyName
+            elseif n <= 121 then
+              F[121] = function(position, status, ends) -- Records.setStatusAndEnd
+                local rest = string.sub(values[position], 10)
+                F[120](position, status .. pack('<d', ends) .. rest, ends - now) -- Records.store
+              end
+            else
+              F[122] = function(parts) -- indexByKeyName
                 local byName = {}
                 for _2, part in ipairs(parts) do
                   byName[KEYS[part.position]] = part
                 end
                 return byName
               end
-            else
-              F[121] = function(parts, permitId, tombstone) -- Settle.run
-                local isDone = false
-                for index = 1, #parts do
-                  local position = parts[index].recordPosition
-                  if position then
-                    local isFound
+            end
+          elseif n <= 123 then
+            F[123] = function(parts, permitId, tombstone) -- Settle.run
+              local isDone = false
+              for index = 1, #parts do
+                local position = parts[index].recordPosition
+                if position then
+                  local isFound
+                  repeat
+                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                     repeat
-                      local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      repeat
-                        local value = values[position]
-                        if not value then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                        if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        local missingBytes = partsAt + partsBytes - (#value + 1)
-                        if missingBytes % 8 ~= 0 then
-                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                          break
-                        end
-                        if missingBytes ~= 0 then partsAt = #value + 1 end
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                      until true
-                      if not record or record_status == 'U' then
-                        isFound = false
+                      local value = values[position]
+                      if not value then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                         break
                       end
-                      local isOpen, hasReserved = record_status == 'A', false
-                      local index2, offset = 1, record_partsAt
-                      while offset <= #record_value do
-                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                        local answerAt = afterFlags - 8
-                        local recorded_nextAt = answerAt + 8 * count
-                        if flags % 2 >= 1 then
-                          hasReserved = true
-                          local part
+                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local missingBytes = partsAt + partsBytes - (#value + 1)
+                      if missingBytes % 8 ~= 0 then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if missingBytes ~= 0 then partsAt = #value + 1 end
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                    until true
+                    if not record or record_status == 'U' then
+                      isFound = false
+                      break
+                    end
+                    local isOpen, hasReserved = record_status == 'A', false
+                    local index2, offset = 1, record_partsAt
+                    while offset <= #record_value do
+                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                      local answerAt = afterFlags - 8
+                      local recorded_nextAt = answerAt + 8 * count
+                      if flags % 2 >= 1 then
+                        hasReserved = true
+                        local part
+                        repeat
+                          local likely = parts[index2]
+                          if likely and KEYS[likely.position] == keyName then
+                            part = likely
+                            break
+                          end
+                          parts.byKeyName = parts.byKeyName or F[122](parts) -- indexByKeyName
+                          part = parts.byKeyName[keyName]
+                        until true
+                        if part and isOpen then
                           repeat
-                            local likely = parts[index2]
-                            if likely and KEYS[likely.position] == keyName then
-                              part = likely
-                              break
-                            end
-                            parts.byKeyName = parts.byKeyName or F[120](parts) -- indexByKeyName
-                            part = parts.byKeyName[keyName]
-                          until true
-                          if part and isOpen then
-                            repeat
-                              if not (flags % 16 >= 8) then break end
-                              local position2 = part.position
-                              local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                              changed[position2] = key
-                              if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
-                              local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
-                              do
-                                local addedUnits = -cost
-                                local ledger = key.ledger or F[16](key) -- Ledger.open
-                                local entries, isHeld
-                                repeat
-                                  local entries2 = ledger.entries
-                                  local ownEnd = record_ends + -record_ends % record_ttlUs
-                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                  for offset2 = 1, #entries2, 40 do
-                                    local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                    local isHold = name == '        '
-                                    if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                      ownUnits = ownUnits + units
-                                    elseif not isHold or ends > now then
-                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                      otherHolds = otherHolds + (isHold and 1 or 0)
-                                    end
-                                  end
-                                  if ownUnits <= 0 or otherHolds >= 128 then
-                                    entries, isHeld = kept, false
-                                    break
-                                  end
-                                  entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                                until true
-                                ledger.entries = entries
-                                if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                              end
-                            until true
-                            repeat
-                              local trueCost = part.cost
-                              if not trueCost or trueCost == cost then break end
-                              local position2 = part.position
-                              local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                              changed[position2] = key
-                              if trueCost > cost then
-                                F[104](key, trueCost - cost) -- KeyState.charge
-                                break
-                              end
-                              local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                            if not (flags % 16 >= 8) then break end
+                            local position2 = part.position
+                            local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                            changed[position2] = key
+                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
+                            local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
+                            do
+                              local addedUnits = -cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
                               repeat
-                                local policy = key.policy
-                                local marks, lacking
-                                repeat
-                                  if rules ~= policy.rules then
-                                    local marks2, lacking2
-                                    repeat
-                                      local zeros = string.rep('\000', 512)
-                                      local oldCounts = F[147](rules .. '|' .. zeros, 1, '', '') -- Counts.decode
-                                      if not oldCounts then
-                                        marks2, lacking2 = nil
-                                        break
-                                      end
-                                      local oldLimits, oldWidth = {}, 0
-                                      for index3, count2 in ipairs(oldCounts) do
-                                        oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
-                                      end
-                                      local oldMarks, oldLacking
-                                      repeat
-                                        local marks3 = { nil }
-                                        if flags % 4 >= 2 then
-                                          local lacking3 = {}
-                                          for index3 = 1, #oldLimits do
-                                            local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
-                                            marks3[index3], lacking3[index3] = mark, cost - units
-                                          end
-                                          oldMarks, oldLacking = marks3, lacking3
-                                          break
-                                        end
-                                        local countBefore = 1
-                                        for index3 = 1, #oldLimits do
-                                          local algorithm = oldLimits[index3].algorithm
-                                          marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                          countBefore = countBefore + algorithm.width
-                                        end
-                                        oldMarks, oldLacking = marks3, nil
-                                      until true
-                                      F[187](policy) -- Rules.nameLimits
-                                      local kept = F[196](oldCounts, policy.limits) -- SameLimit.keptCounts
-                                      local marks3, lacking3 = {}, {}
-                                      for index3, limit in ipairs(policy.limits) do
-                                        local count2 = kept[index3]
-                                        if count2 then
-                                          marks3[index3] = F[170](count2.limit, oldMarks[count2.index], limit) -- carryMark
-                                          lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
-                                        else
-                                          marks3[index3], lacking3[index3] = 0, cost
-                                        end
-                                      end
-                                      marks2, lacking2 = marks3, lacking3
-                                    until true
-                                    marks, lacking = marks2, lacking2
-                                    break
+                                local entries2 = ledger.entries
+                                local ownEnd = record_ends + -record_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset2 = 1, #entries2, 40 do
+                                  local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
                                   end
-                                  local marks2, lacking2
-                                  repeat
-                                    local limits = policy.limits
-                                    local width = policy.width
-                                    local marks3 = { nil }
-                                    if flags % 4 >= 2 then
-                                      local lacking3 = {}
-                                      for index3 = 1, #limits do
-                                        local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
-                                        marks3[index3], lacking3[index3] = mark, cost - units
-                                      end
-                                      marks2, lacking2 = marks3, lacking3
-                                      break
-                                    end
-                                    local countBefore = 1
-                                    for index3 = 1, #limits do
-                                      local algorithm = limits[index3].algorithm
-                                      marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                      countBefore = countBefore + algorithm.width
-                                    end
-                                    marks2, lacking2 = marks3, nil
-                                  until true
-                                  marks, lacking = marks2, lacking2
-                                until true
-                                if not marks then
-                                  receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
                                   break
                                 end
-                                receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
                               until true
-                              if receipt then
+                              ledger.entries = entries
+                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                            end
+                          until true
+                          repeat
+                            local trueCost = part.cost
+                            if not trueCost or trueCost == cost then break end
+                            local position2 = part.position
+                            local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                            changed[position2] = key
+                            if trueCost > cost then
+                              F[104](key, trueCost - cost) -- KeyState.charge
+                              break
+                            end
+                            local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                            repeat
+                              local policy = key.policy
+                              local marks, lacking
+                              repeat
+                                if rules ~= policy.rules then
+                                  local marks2, lacking2
+                                  repeat
+                                    local zeros = string.rep('\000', 512)
+                                    local oldCounts = F[149](rules .. '|' .. zeros, 1, '', '') -- Counts.decode
+                                    if not oldCounts then
+                                      marks2, lacking2 = nil
+                                      break
+                                    end
+                                    local oldLimits, oldWidth = {}, 0
+                                    for index3, count2 in ipairs(oldCounts) do
+                                      oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
+                                    end
+                                    local oldMarks, oldLacking
+                                    repeat
+                                      local marks3 = { nil }
+                                      if flags % 4 >= 2 then
+                                        local lacking3 = {}
+                                        for index3 = 1, #oldLimits do
+                                          local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
+                                          marks3[index3], lacking3[index3] = mark, cost - units
+                                        end
+                                        oldMarks, oldLacking = marks3, lacking3
+                                        break
+                                      end
+                                      local countBefore = 1
+                                      for index3 = 1, #oldLimits do
+                                        local algorithm = oldLimits[index3].algorithm
+                                        marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                        countBefore = countBefore + algorithm.width
+                                      end
+                                      oldMarks, oldLacking = marks3, nil
+                                    until true
+                                    F[189](policy) -- Rules.nameLimits
+                                    local kept = F[198](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                    local marks3, lacking3 = {}, {}
+                                    for index3, limit in ipairs(policy.limits) do
+                                      local count2 = kept[index3]
+                                      if count2 then
+                                        marks3[index3] = F[172](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                        lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
+                                      else
+                                        marks3[index3], lacking3[index3] = 0, cost
+                                      end
+                                    end
+                                    marks2, lacking2 = marks3, lacking3
+                                  until true
+                                  marks, lacking = marks2, lacking2
+                                  break
+                                end
+                                local marks2, lacking2
                                 repeat
-                                  local units = cost - trueCost
-                                  local ledger = key.ledger and F[16](key) -- Ledger.open
-                                  if ledger and receipt_takenAt <= ledger.resetAt then break end
-                                  for index3 = 1, #key.limits do
-                                    local limit, state = key.limits[index3], key.states[index3]
-                                    local given = receipt_lacking and units - receipt_lacking[index3] or units
-                                    local mark = receipt_marks and receipt_marks[index3]
-                                    limit.algorithm.advance(limit, state)
-                                    if given > 0 and ledger and limit.isTokenBucket then
-                                      do
-                                        local limit2, state2 = key.limits[index3], key.states[index3]
-                                        local refunds = key.ledger.refunds and key.ledger.refunds[index3]
-                                        local fullAt = state2[1] > now and state2[1] or now
-                                        local newestMark = refunds and F[173](refunds, fullAt) or fullAt -- Refunds.positionOf
-                                        local returnsAt
-                                        repeat
-                                          if mark and refunds then
-                                            local instant = mark - refunds.baseSum
-                                            for index4, refundPosition in ipairs(refunds.positions) do
-                                              if refundPosition > mark then break end
-                                              instant = instant - refunds.sizes[index4]
-                                            end
-                                            returnsAt = instant
-                                            break
+                                  local limits = policy.limits
+                                  local width = policy.width
+                                  local marks3 = { nil }
+                                  if flags % 4 >= 2 then
+                                    local lacking3 = {}
+                                    for index3 = 1, #limits do
+                                      local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
+                                      marks3[index3], lacking3[index3] = mark, cost - units
+                                    end
+                                    marks2, lacking2 = marks3, lacking3
+                                    break
+                                  end
+                                  local countBefore = 1
+                                  for index3 = 1, #limits do
+                                    local algorithm = limits[index3].algorithm
+                                    marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                    countBefore = countBefore + algorithm.width
+                                  end
+                                  marks2, lacking2 = marks3, nil
+                                until true
+                                marks, lacking = marks2, lacking2
+                              until true
+                              if not marks then
+                                receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                                break
+                              end
+                              receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
+                            until true
+                            if receipt then
+                              repeat
+                                local units = cost - trueCost
+                                local ledger = key.ledger and F[16](key) -- Ledger.open
+                                if ledger and receipt_takenAt <= ledger.resetAt then break end
+                                for index3 = 1, #key.limits do
+                                  local limit, state = key.limits[index3], key.states[index3]
+                                  local given = receipt_lacking and units - receipt_lacking[index3] or units
+                                  local mark = receipt_marks and receipt_marks[index3]
+                                  limit.algorithm.advance(limit, state)
+                                  if given > 0 and ledger and limit.isTokenBucket then
+                                    do
+                                      local limit2, state2 = key.limits[index3], key.states[index3]
+                                      local refunds = key.ledger.refunds and key.ledger.refunds[index3]
+                                      local fullAt = state2[1] > now and state2[1] or now
+                                      local newestMark = refunds and F[175](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                      local returnsAt
+                                      repeat
+                                        if mark and refunds then
+                                          local instant = mark - refunds.baseSum
+                                          for index4, refundPosition in ipairs(refunds.positions) do
+                                            if refundPosition > mark then break end
+                                            instant = instant - refunds.sizes[index4]
                                           end
-                                          returnsAt = mark or receipt_takenAt
-                                        until true
-                                        local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                                        if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
-                                          local hasMark = mark and mark ~= 2 ^ 1024
-                                          key.ledger.refunds = key.ledger.refunds or F[177](key, '') -- Refunds.decode
-                                          do
-                                            local refunds2 = key.ledger.refunds[index3]
-                                            local position3 = hasMark and mark or newestMark - givenUs
-                                            local positions, sizes = refunds2.positions, refunds2.sizes
-                                            local index4 = 1
-                                            while positions[index4] and positions[index4] <= position3 do
-                                              index4 = index4 + 1
-                                            end
-                                            table.insert(positions, index4, position3)
-                                            table.insert(sizes, index4, givenUs)
-                                            while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
-                                              refunds2.baseSum = refunds2.baseSum + sizes[1]
-                                              table.remove(positions, 1)
-                                              table.remove(sizes, 1)
-                                            end
-                                            if #positions > 64 then
-                                              do
-                                                local nearest = 2
-                                                for index5 = 3, #positions do
-                                                  if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
-                                                end
-                                                sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                                                table.remove(positions, nearest)
-                                                table.remove(sizes, nearest)
+                                          returnsAt = instant
+                                          break
+                                        end
+                                        returnsAt = mark or receipt_takenAt
+                                      until true
+                                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                                      if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                                        local hasMark = mark and mark ~= 2 ^ 1024
+                                        key.ledger.refunds = key.ledger.refunds or F[179](key, '') -- Refunds.decode
+                                        do
+                                          local refunds2 = key.ledger.refunds[index3]
+                                          local position3 = hasMark and mark or newestMark - givenUs
+                                          local positions, sizes = refunds2.positions, refunds2.sizes
+                                          local index4 = 1
+                                          while positions[index4] and positions[index4] <= position3 do
+                                            index4 = index4 + 1
+                                          end
+                                          table.insert(positions, index4, position3)
+                                          table.insert(sizes, index4, givenUs)
+                                          while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                                            refunds2.baseSum = refunds2.baseSum + sizes[1]
+                                            table.remove(positions, 1)
+                                            table.remove(sizes, 1)
+                                          end
+                                          if #positions > 64 then
+                                            do
+                                              local nearest = 2
+                                              for index5 = 3, #positions do
+                                                if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
                                               end
+                                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                                              table.remove(positions, nearest)
+                                              table.remove(sizes, nearest)
                                             end
                                           end
                                         end
                                       end
-                                    elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
-                                  end
-                                  F[103](key, -units) -- KeyState.chargeInactive
-                                until true
-                              end
-                            until true
-                          end
+                                    end
+                                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
+                                end
+                                F[103](key, -units) -- KeyState.chargeInactive
+                              until true
+                            end
+                          until true
                         end
-                        index2, offset = index2 + 1, recorded_nextAt
                       end
-                      if hasReserved and isOpen then
-                        values[position] = 'S' .. string.sub(values[position], 2)
-                        call('SETRANGE', KEYS[position], '0', 'S')
-                      end
-                      isFound = hasReserved
-                    until true
-                    isDone = isDone or isFound
-                  end
-                end
-                for index = 1, #parts do
-                  local isReleased
-                  repeat
-                    local position = parts[index].position
-                    local key = F[21](position) -- Keys.forPeek
-                    local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
-                    if not canHoldPermits then
-                      isReleased = false
-                      break
+                      index2, offset = index2 + 1, recorded_nextAt
                     end
-                    if key.policy.hasPermits and F[112](key) then -- advancesWithoutWrites
-                      local isReleased2 = F[107](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
-                      if isReleased2 then
-                        do
-                          local limits = key.limits
-                          for index2 = 1, #limits do
-                            if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
-                          end
-                        end
-                        changed[position] = key
-                      end
-                      isReleased = isReleased2
-                      break
+                    if hasReserved and isOpen then
+                      values[position] = 'S' .. string.sub(values[position], 2)
+                      call('SETRANGE', KEYS[position], '0', 'S')
                     end
-                    if not F[109](key, permitId) then -- isHeldAnywhere
-                      isReleased = false
-                      break
-                    end
-                    isReleased = F[111](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+                    isFound = hasReserved
                   until true
-                  isDone = isDone or isReleased
+                  isDone = isDone or isFound
                 end
-                if tombstone and not isDone then
-                  for _2, part in ipairs(parts) do
-                    local position = part.recordPosition
-                    if position and not F[116](position) and not F[123](position) then F[118](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
-                  end
-                end
-                do
-                  local item = isDone and 1 or 0
-                  length = length + 1
-                  items[length] = item
-                end
-                F[20](parts) -- Answers.pushStates
               end
+              for index = 1, #parts do
+                local isReleased
+                repeat
+                  local position = parts[index].position
+                  local key = F[21](position) -- Keys.forPeek
+                  local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
+                  if not canHoldPermits then
+                    isReleased = false
+                    break
+                  end
+                  if key.policy.hasPermits and F[114](key) then -- advancesWithoutWrites
+                    local isReleased2 = F[109](key, F[35], permitId) ~= nil -- advanceAndRun, Concurrency.release
+                    if isReleased2 then
+                      do
+                        local limits = key.limits
+                        for index2 = 1, #limits do
+                          if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
+                        end
+                      end
+                      changed[position] = key
+                    end
+                    isReleased = isReleased2
+                    break
+                  end
+                  if not F[111](key, permitId) then -- isHeldAnywhere
+                    isReleased = false
+                    break
+                  end
+                  isReleased = F[113](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
+                until true
+                isDone = isDone or isReleased
+              end
+              if tombstone and not isDone then
+                for _2, part in ipairs(parts) do
+                  local position = part.recordPosition
+                  if position and not F[118](position) and not F[125](position) then F[120](position, pack('<d', now + 300000000) .. tombstone, 300000000) end -- Records.read, Tombstones.read, Records.store
+                end
+              end
+              do
+                local item = isDone and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              F[20](parts) -- Answers.pushStates
             end
-          elseif n <= 122 then
-            F[122] = function(limit, state, span, takesDebt) -- chargeSpan
+          elseif n <= 124 then
+            F[124] = function(limit, state, span, takesDebt) -- chargeSpan
               if limit.kind == 'bucket' then
                 return F[85](limit, state, span, takesDebt) -- TokenBucket.chargeSpan
               elseif limit.kind == 'fixed-window' then
@@ -3754,19 +3772,21 @@ if nextKey or list and list[commandAt] then
               elseif limit.kind == 'sliding-log' then return F[47](limit, state, span) end -- SlidingLog.chargeSpan
               return 0
             end
-          elseif n <= 123 then
-            F[123] = function(position) -- Tombstones.read
+          else
+            F[125] = function(position) -- Tombstones.read
               local value = values[position]
               local tombstone = value and string.sub(value, 9)
               if tombstone ~= 'cancelled' and tombstone ~= 'released' then return nil end
               local ends = unpackNumbers('<d', value)
               return ends > now and tombstone or nil
             end
-          else
-            F[124] = function(waiter, index, delay) -- yieldToOlder
+          end
+        elseif n <= 128 then
+          if n <= 126 then
+            F[126] = function(waiter, index, delay) -- yieldToOlder
               local yieldUs
               repeat
-                local oldest = F[168](waiter.queues[index]) -- readOldest
+                local oldest = F[170](waiter.queues[index]) -- readOldest
                 if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                   yieldUs = 0
                   break
@@ -3777,18 +3797,16 @@ if nextKey or list and list[commandAt] then
               if yieldUs == 0 then return delay end
               return { waitUs = yieldUs, waits = delay and delay.waits }
             end
-          end
-        elseif n <= 127 then
-          if n <= 125 then
-            F[125] = function(parts, delays) -- longestWait
+          elseif n <= 127 then
+            F[127] = function(parts, delays) -- longestWait
               local longestUs = 0
               for index, part in ipairs(parts) do
                 if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
               end
               return longestUs
             end
-          elseif n <= 126 then
-            F[126] = function(parts, waiter) -- Waits.decide
+          else
+            F[128] = function(parts, waiter) -- Waits.decide
               local delays, hasSharedDenial = nil, false
               for index = 1, #parts do
                 local part = parts[index]
@@ -3796,7 +3814,7 @@ if nextKey or list and list[commandAt] then
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
-                if waiter and not (delay and delay.waitUs > 0) then delay = F[124](waiter, index, delay) end -- yieldToOlder
+                if waiter and not (delay and delay.waitUs > 0) then delay = F[126](waiter, index, delay) end -- yieldToOlder
                 if delay then
                   delays = delays or {}
                   delays[index] = delay
@@ -3849,7 +3867,7 @@ if nextKey or list and list[commandAt] then
                           local spent = math.max(F[58](state, windowStart - 1) - held, 0) -- SlidingWindow.unitsAfter
                           addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                         until true
-                        local total = addition and F[199](key, addition) -- Tallies.add
+                        local total = addition and F[201](key, addition) -- Tallies.add
                         if addition == nil or total > limit.capacity then isCertain = true end
                       end
                     end
@@ -3863,7 +3881,7 @@ if nextKey or list and list[commandAt] then
                     local delay = delays[index] or { waitUs = 0 }
                     delay.blockedUs = caller.blockedUs
                     if blockUs > 0 and caller.hasCertainExcess then
-                      F[165](key, blockUs) -- Metadata.block
+                      F[167](key, blockUs) -- Metadata.block
                       delay.blockedUs = blockUs
                     end
                     delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -3871,18 +3889,18 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              return F[125](parts, delays), delays -- longestWait
-            end
-          else
-            F[127] = function(parts) -- Answers.pushPeeks
-              for index = 1, #parts do
-                local key = F[21](parts[index].position) -- Keys.forPeek
-                F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
-              end
+              return F[127](parts, delays), delays -- longestWait
             end
           end
-        elseif n <= 128 then
-          F[128] = function(key, heldUnits, choice) -- Answers.pushPrefix
+        elseif n <= 129 then
+          F[129] = function(parts) -- Answers.pushPeeks
+            for index = 1, #parts do
+              local key = F[21](parts[index].position) -- Keys.forPeek
+              F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
+            end
+          end
+        elseif n <= 130 then
+          F[130] = function(key, heldUnits, choice) -- Answers.pushPrefix
             local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
             if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
               do
@@ -3892,8 +3910,8 @@ if nextKey or list and list[commandAt] then
               end
             end
           end
-        elseif n <= 129 then
-          F[129] = function(status, instant, permit) -- pushRetryStatus
+        else
+          F[131] = function(status, instant, permit) -- pushRetryStatus
             length = length + 1
             items[length] = status
             length = length + 1
@@ -3909,26 +3927,26 @@ if nextKey or list and list[commandAt] then
               items[length] = item
             end
           end
-        else
-          F[130] = function(parts, recordedParts, permitId) -- findRecordedPermit
-            local first, isLost = nil, false
-            for index = 1, math.min(#parts, #recordedParts) do
-              local position = parts[index].position
-              local hadPermit = recordedParts[index].flags % 8 >= 4
-              if hadPermit and byKey[position].hasPermits then
-                local permit = F[113](F[2](position), permitId) -- Permits.find, Keys.forChange
-                first = permit and (not first or permit.ends < first.ends) and permit or first
-                isLost = isLost or not permit
-              end
-            end
-            return first, isLost
-          end
         end
-      elseif n <= 141 then
-        if n <= 135 then
-          if n <= 132 then
-            if n <= 131 then
-              F[131] = function(parts, reference, permitId) -- Answers.repeatRecorded
+      elseif n <= 143 then
+        if n <= 137 then
+          if n <= 134 then
+            if n <= 132 then
+              F[132] = function(parts, recordedParts, permitId) -- findRecordedPermit
+                local first, isLost = nil, false
+                for index = 1, math.min(#parts, #recordedParts) do
+                  local position = parts[index].position
+                  local hadPermit = recordedParts[index].flags % 8 >= 4
+                  if hadPermit and byKey[position].hasPermits then
+                    local permit = F[115](F[2](position), permitId) -- Permits.find, Keys.forChange
+                    first = permit and (not first or permit.ends < first.ends) and permit or first
+                    isLost = isLost or not permit
+                  end
+                end
+                return first, isLost
+              end
+            elseif n <= 133 then
+              F[133] = function(parts, reference, permitId) -- Answers.repeatRecorded
                 local record
                 repeat
                   local position = reference.position
@@ -3970,12 +3988,12 @@ if nextKey or list and list[commandAt] then
                   parts2[#parts2 + 1], offset = part, part.nextAt
                 end
                 local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[130](parts, parts2, permitId) end -- findRecordedPermit
+                if permitId then permit, isPermitLost = F[132](parts, parts2, permitId) end -- findRecordedPermit
                 local isRevoked = record.status == 'U' or isPermitLost
                 local isAllowed = not isRevoked and record.status ~= 'D'
                 local hasSameLimits = record.hash == reference.hash
                 if hasSameLimits and not isRevoked then
-                  F[129](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  F[131](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
                     for offset2 = part.answerAt, part.nextAt - 1, 8 do
                       local number = unpackNumbers('<d', part.value, offset2)
@@ -3985,61 +4003,61 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   if isAllowed then
-                    F[129](4, record.answeredAt, permit) -- pushRetryStatus
+                    F[131](4, record.answeredAt, permit) -- pushRetryStatus
                   else
-                    F[129](3, record.ends) -- pushRetryStatus
+                    F[131](3, record.ends) -- pushRetryStatus
                   end
-                  if F[117](record) then -- Records.isRefund
+                  if F[119](record) then -- Records.isRefund
                     F[20](parts) -- Answers.pushStates
                   else
-                    F[127](parts) -- Answers.pushPeeks
+                    F[129](parts) -- Answers.pushPeeks
                   end
                 end
                 return true
               end
             else
-              F[132] = function(parts, permitId) -- Answers.repeatHeld
+              F[134] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[113](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[115](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[129](5, now, first) -- pushRetryStatus
+                F[131](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
             end
-          elseif n <= 133 then
-            F[133] = function(count) -- isInUse
-              return F[149](count) > now -- Counts.endOf
+          elseif n <= 135 then
+            F[135] = function(count) -- isInUse
+              return F[151](count) > now -- Counts.endOf
             end
-          elseif n <= 134 then
-            F[134] = function(count, limit) -- overflows
+          elseif n <= 136 then
+            F[136] = function(count, limit) -- overflows
               return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[87](count.limit, count.state, limit.capacity) > 0 -- TokenBucket.excessOver
             end
           else
-            F[135] = function(count, limit) -- wasLeftBy
-              return count.limit.id == limit.id and F[189](count.limit, limit) -- SameLimit.hasSameFamily
+            F[137] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[191](count.limit, limit) -- SameLimit.hasSameFamily
             end
           end
-        elseif n <= 138 then
-          if n <= 136 then
-            F[136] = function(count) -- fullnessOf
-              return count.limit.kind == 'bucket' and F[86](count.limit, count.state) or F[150](count) -- TokenBucket.levelOf, Counts.usedOf
+        elseif n <= 140 then
+          if n <= 138 then
+            F[138] = function(count) -- fullnessOf
+              return count.limit.kind == 'bucket' and F[86](count.limit, count.state) or F[152](count) -- TokenBucket.levelOf, Counts.usedOf
             end
-          elseif n <= 137 then
-            F[137] = function(counts) -- fullestOf
+          elseif n <= 139 then
+            F[139] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[136](counts[index]) > F[136](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
+                if F[138](counts[index]) > F[138](fullest) then fullest = counts[index] end -- fullnessOf, fullnessOf
               end
               return fullest
             end
           else
-            F[138] = function(count, limit) -- continueCount
+            F[140] = function(count, limit) -- continueCount
               local oldLimit, oldState = count.limit, count.state
               if oldLimit.rule == limit.rule then
                 return F[95](oldState) -- Algorithms.copyState
@@ -4061,32 +4079,32 @@ if nextKey or list and list[commandAt] then
               return state
             end
           end
-        elseif n <= 139 then
-          F[139] = function(limit, merged) -- startCount
-            local state, units = F[94](limit), F[151](merged) -- Algorithms.newState, Counts.mergedUnits
+        elseif n <= 141 then
+          F[141] = function(limit, merged) -- startCount
+            local state, units = F[94](limit), F[153](merged) -- Algorithms.newState, Counts.mergedUnits
             if units > 0 and limit.kind ~= 'concurrency' then
               limit.algorithm.advance(limit, state)
               limit.algorithm.take(limit, state, math.min(units, limit.capacity))
             end
             return state
           end
-        elseif n <= 140 then
-          F[140] = function(counts, isObsolete) -- findInactive
+        elseif n <= 142 then
+          F[142] = function(counts, isObsolete) -- findInactive
             local inactive = {}
             for _2, count in ipairs(counts) do
-              if not isObsolete[count] and F[133](count) then inactive[#inactive + 1] = count end -- isInUse
+              if not isObsolete[count] and F[135](count) then inactive[#inactive + 1] = count end -- isInUse
             end
             return inactive
           end
         else
-          F[141] = function(key, rulesAt) -- ChangedLimits.carryOver
-            local counts, ledgerAt = F[147](key.value, rulesAt, key.name, key.trailer) -- Counts.decode
+          F[143] = function(key, rulesAt) -- ChangedLimits.carryOver
+            local counts, ledgerAt = F[149](key.value, rulesAt, key.name, key.trailer) -- Counts.decode
             if not counts or #counts == 0 then return nil end
-            F[187](key.policy) -- Rules.nameLimits
-            local predecessors = F[196](counts, key.limits) -- SameLimit.keptCounts
-            local oldInactive, merged = F[163](key) -- Metadata.loadInactive
+            F[189](key.policy) -- Rules.nameLimits
+            local predecessors = F[198](counts, key.limits) -- SameLimit.keptCounts
+            local oldInactive, merged = F[165](key) -- Metadata.loadInactive
             for _2, count in ipairs(oldInactive) do
-              count.presentBucket = F[197](count, key.limits) -- SameLimit.findBucketVersion
+              count.presentBucket = F[199](count, key.limits) -- SameLimit.findBucketVersion
               counts[#counts + 1] = count
             end
             local states, isObsolete = {}, {}
@@ -4101,8 +4119,8 @@ if nextKey or list and list[commandAt] then
                 end
                 local candidates = {}
                 for _2, count2 in ipairs(counts) do
-                  local belongsToLimit = count2 == predecessor or F[135](count2, limit) or count2.presentBucket == limit -- wasLeftBy
-                  if belongsToLimit and F[133](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                  local belongsToLimit = count2 == predecessor or F[137](count2, limit) or count2.presentBucket == limit -- wasLeftBy
+                  if belongsToLimit and F[135](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                 end
                 local ownCounts, obsoleteByCandidate2 = {}, {}
                 for _2, count2 in ipairs(candidates) do
@@ -4110,9 +4128,9 @@ if nextKey or list and list[commandAt] then
                   obsoleteByCandidate2[count2] = hasSameId
                   if hasSameId then ownCounts[#ownCounts + 1] = count2 end
                 end
-                local fullestOwn = F[137](ownCounts) -- fullestOf
-                if fullestOwn and F[134](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
-                count, obsoleteByCandidate = F[137](candidates), obsoleteByCandidate2 -- fullestOf
+                local fullestOwn = F[139](ownCounts) -- fullestOf
+                if fullestOwn and F[136](fullestOwn, limit) then obsoleteByCandidate2[fullestOwn] = false end -- overflows
+                count, obsoleteByCandidate = F[139](candidates), obsoleteByCandidate2 -- fullestOf
               until true
               for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
                 isObsolete[candidate] = isCandidateObsolete
@@ -4151,31 +4169,35 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 until true
               end
-              states[index] = count and F[138](count, limit) or F[139](limit, merged) -- continueCount, startCount
+              states[index] = count and F[140](count, limit) or F[141](limit, merged) -- continueCount, startCount
             end
-            local inactive = F[140](counts, isObsolete) -- findInactive
-            F[154](key.metadata, inactive) -- Counts.setInactive
+            local inactive = F[142](counts, isObsolete) -- findInactive
+            F[156](key.metadata, inactive) -- Counts.setInactive
             return states, ledgerAt
           end
         end
-      elseif n <= 147 then
-        if n <= 144 then
-          if n <= 142 then
-            F[142] = function(count, limits) -- isLargerBucket
-              local present = F[197](count, limits) -- SameLimit.findBucketVersion
+      elseif n <= 149 then
+        if n <= 146 then
+          if n <= 144 then
+            F[144] = function(count, limits) -- isLargerBucket
+              local present = F[199](count, limits) -- SameLimit.findBucketVersion
               if not present or count.limit.capacity < present.capacity then return false end
-              return count.limit.capacity > present.capacity or not F[190](count.limit, present) -- SameLimit.hasSamePace
+              return count.limit.capacity > present.capacity or not F[192](count.limit, present) -- SameLimit.hasSamePace
             end
-          elseif n <= 143 then
-            F[143] = function(position, cost) -- checkOnce
+          elseif n <= 145 then
+            F[145] = function(position, cost) -- checkOnce
               local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
               local watchedParts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = watchedParts and F[158](watchedParts) -- Levels.ofParts
+              local levelsBefore = watchedParts and F[160](watchedParts) -- Levels.ofParts
               local delay = F[5](key, cost < 0 and -1 - cost or cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
               local heldUnits = not isTaken and key.ledger and F[99](key) or 0 -- Holds.heldUnits
-              F[128](key, heldUnits, '') -- Answers.pushPrefix
-              if isTaken then F[10](key, cost) end -- KeyState.take
+              F[130](key, heldUnits, '') -- Answers.pushPrefix
+              if isTaken then
+                F[10](key, cost) -- KeyState.take
+              else
+                F[107](key, cost) -- KeyState.recordDenied
+              end
               do
                 local waits = delay and delay.waits
                 for index, limit in ipairs(key.limits) do
@@ -4207,18 +4229,18 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              if levelsBefore then F[159](levelsBefore, F[158](watchedParts)) end -- Levels.push, Levels.ofParts
+              if levelsBefore then F[161](levelsBefore, F[160](watchedParts)) end -- Levels.push, Levels.ofParts
             end
           else
-            F[144] = function(parts, blockUs) -- blockKey
+            F[146] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
-                F[165](key, blockUs) -- Metadata.block
+                F[167](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[161](key) -- unshare
+                  local metadata = F[163](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -4227,14 +4249,14 @@ if nextKey or list and list[commandAt] then
               F[20](parts) -- Answers.pushStates
             end
           end
-        elseif n <= 145 then
-          F[145] = function(parts) -- peekKeys
+        elseif n <= 147 then
+          F[147] = function(parts) -- peekKeys
             length = length + 1
             items[length] = 0
-            F[127](parts) -- Answers.pushPeeks
+            F[129](parts) -- Answers.pushPeeks
           end
-        elseif n <= 146 then
-          F[146] = function(counts) -- listLimitsAndStates
+        elseif n <= 148 then
+          F[148] = function(counts) -- listLimitsAndStates
             local limits, states = {}, {}
             for index, count in ipairs(counts) do
               limits[index], states[index] = count.limit, count.state
@@ -4242,14 +4264,14 @@ if nextKey or list and list[commandAt] then
             return limits, states
           end
         else
-          F[147] = function(text, offset, keyName, trailer) -- Counts.decode
+          F[149] = function(text, offset, keyName, trailer) -- Counts.decode
             local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
             if not rules then return nil end
             local counts = {}
             for limitText in string.gmatch(rules, '[^;]+') do
               local rule = string.match(limitText, '[^=~]*$')
-              local limit = F[185](rule) or F[186](rule) -- createKnownLimit, createUnknownLimit
-              if limit then F[183](limit, limitText) end -- setIdentity
+              local limit = F[187](rule) or F[188](rule) -- createKnownLimit, createUnknownLimit
+              if limit then F[185](limit, limitText) end -- setIdentity
               if not limit or #counts == 64 then return nil end
               local width = limit.algorithm.width
               local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -4258,31 +4280,31 @@ if nextKey or list and list[commandAt] then
               if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
               counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
             end
-            local limits, states = F[146](counts) -- listLimitsAndStates
+            local limits, states = F[148](counts) -- listLimitsAndStates
             F[72](limits, states, trailer) -- StoredSpans.readAll
             return counts, stateAt
           end
         end
-      elseif n <= 150 then
-        if n <= 148 then
-          F[148] = function(counts) -- Counts.encode
+      elseif n <= 152 then
+        if n <= 150 then
+          F[150] = function(counts) -- Counts.encode
             local texts, numbers = {}, ''
             for index, count in ipairs(counts) do
               texts[index] = count.limit.text
-              numbers = numbers .. pack(F[106](#count.state), unpack(count.state)) -- Numbers.formatOf
+              numbers = numbers .. pack(F[108](#count.state), unpack(count.state)) -- Numbers.formatOf
             end
-            local limits, states = F[146](counts) -- listLimitsAndStates
+            local limits, states = F[148](counts) -- listLimitsAndStates
             return F[73](table.concat(texts, ';') .. '|' .. numbers, limits, states) -- StoredSpans.appendAll
           end
-        elseif n <= 149 then
-          F[149] = function(count) -- Counts.endOf
+        elseif n <= 151 then
+          F[151] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             local endOf = limit.hasSpans and F[55] or limit.algorithm.unusedFrom -- SlidingWindow.endOf
             return math.max(endOf(limit, count.state), now)
           end
         else
-          F[150] = function(count) -- Counts.usedOf
+          F[152] = function(count) -- Counts.usedOf
             local limit = count.limit
             if not limit.kind or limit.kind == 'concurrency' then
               return 0
@@ -4294,47 +4316,47 @@ if nextKey or list and list[commandAt] then
             return limit.algorithm.consumed(limit, copy)
           end
         end
-      elseif n <= 151 then
-        F[151] = function(merged) -- Counts.mergedUnits
+      elseif n <= 153 then
+        F[153] = function(merged) -- Counts.mergedUnits
           if now >= merged.ends then
             return 0
           elseif now <= merged.from then return merged.units end
           return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
         end
-      elseif n <= 152 then
-        F[152] = function(merged, count) -- mergeCount
-          local ends = F[149](count) -- Counts.endOf
+      elseif n <= 154 then
+        F[154] = function(merged, count) -- mergeCount
+          local ends = F[151](count) -- Counts.endOf
           local from = count.limit.kind == 'bucket' and now or ends
-          return { units = math.max(F[151](merged), F[150](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+          return { units = math.max(F[153](merged), F[152](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
         end
       else
-        F[153] = function(count) -- mergeRankOf
-          return count.limit.kind == 'concurrency' and 2 ^ 53 or F[149](count) -- Counts.endOf
+        F[155] = function(count) -- mergeRankOf
+          return count.limit.kind == 'concurrency' and 2 ^ 53 or F[151](count) -- Counts.endOf
         end
       end
-    elseif n <= 176 then
-      if n <= 164 then
-        if n <= 158 then
-          if n <= 155 then
-            if n <= 154 then
-              F[154] = function(metadata, inactive) -- Counts.setInactive
+    elseif n <= 178 then
+      if n <= 166 then
+        if n <= 160 then
+          if n <= 157 then
+            if n <= 156 then
+              F[156] = function(metadata, inactive) -- Counts.setInactive
                 while #inactive > 16 do
                   local nextToMerge = 1
                   for index = 2, #inactive do
-                    if F[153](inactive[index]) < F[153](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                    if F[155](inactive[index]) < F[155](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                   end
                   local count = table.remove(inactive, nextToMerge)
-                  metadata.merged = F[152](metadata.merged, count) -- mergeCount
+                  metadata.merged = F[154](metadata.merged, count) -- mergeCount
                 end
                 metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
                 for _2, count in ipairs(inactive) do
-                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[149](count)) -- Counts.endOf
+                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[151](count)) -- Counts.endOf
                 end
               end
             else
-              F[155] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+              F[157] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
                 local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-                local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[115](...) } -- Records.fromArguments
+                local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[117](...) } -- Records.fromArguments
                 if hold then
                   local periodStart, ttlUs = unpack(hold)
                   options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
@@ -4342,9 +4364,9 @@ if nextKey or list and list[commandAt] then
                 return options
               end
             end
-          elseif n <= 156 then
-            F[156] = function(parts, ...) -- Give.run
-              local options = F[155](...) -- readOptions
+          elseif n <= 158 then
+            F[158] = function(parts, ...) -- Give.run
+              local options = F[157](...) -- readOptions
               local record, units = options.record, parts[1].cost
               local isRollback = options.takeRecordPosition ~= false
               if isRollback then
@@ -4375,10 +4397,10 @@ if nextKey or list and list[commandAt] then
                     if missingBytes ~= 0 then partsAt = #value + 1 end
                     record2, record_ends = true, ends
                   until true
-                  if record2 then F[119](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                  if record2 then F[121](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
                 end
               end
-              if record and F[131](parts, record) then return end -- Answers.repeatRecorded
+              if record and F[133](parts, record) then return end -- Answers.repeatRecorded
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
@@ -4401,7 +4423,7 @@ if nextKey or list and list[commandAt] then
                       local limit2, state2 = key.limits[index], key.states[index]
                       local refunds = key.ledger.refunds and key.ledger.refunds[index]
                       local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[173](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local newestMark = refunds and F[175](refunds, fullAt) or fullAt -- Refunds.positionOf
                       local returnsAt
                       repeat
                         if mark and refunds then
@@ -4418,7 +4440,7 @@ if nextKey or list and list[commandAt] then
                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                       if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                         local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[177](key, '') -- Refunds.decode
+                        key.ledger.refunds = key.ledger.refunds or F[179](key, '') -- Refunds.decode
                         do
                           local refunds2 = key.ledger.refunds[index]
                           local position2 = hasMark and mark or newestMark - givenUs
@@ -4495,13 +4517,13 @@ if nextKey or list and list[commandAt] then
                 F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
               end
             end
-          elseif n <= 157 then
-            F[157] = function(key, limit, state) -- levelOf
+          elseif n <= 159 then
+            F[159] = function(key, limit, state) -- levelOf
               local since = limit.algorithm.hasPeriods and state[1] or 0
               return math.max(limit.algorithm.consumed(limit, state) - F[99](key, since), 0) -- Holds.heldUnits
             end
           else
-            F[158] = function(parts) -- Levels.ofParts
+            F[160] = function(parts) -- Levels.ofParts
               local levels = nil
               for _2, part in ipairs(parts) do
                 if byKey[part.position].hasThresholds then
@@ -4509,16 +4531,16 @@ if nextKey or list and list[commandAt] then
                   F[5](key, 0) -- KeyState.peek
                   levels = levels or {}
                   for index, limit in ipairs(key.limits) do
-                    levels[#levels + 1] = F[157](key, limit, key.states[index]) -- levelOf
+                    levels[#levels + 1] = F[159](key, limit, key.states[index]) -- levelOf
                   end
                 end
               end
               return levels
             end
           end
-        elseif n <= 161 then
-          if n <= 159 then
-            F[159] = function(before, after) -- Levels.push
+        elseif n <= 163 then
+          if n <= 161 then
+            F[161] = function(before, after) -- Levels.push
               length = length + 1
               items[length] = '!'
               for _2, level in ipairs(before) do
@@ -4530,24 +4552,24 @@ if nextKey or list and list[commandAt] then
                 items[length] = level
               end
             end
-          elseif n <= 160 then
-            F[160] = function(choice) -- Metadata.forChoice
+          elseif n <= 162 then
+            F[162] = function(choice) -- Metadata.forChoice
               return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
             end
           else
-            F[161] = function(key) -- unshare
+            F[163] = function(key) -- unshare
               if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
               return key.metadata
             end
           end
-        elseif n <= 162 then
-          F[162] = function(key) -- readBlockAndInactive
+        elseif n <= 164 then
+          F[164] = function(key) -- readBlockAndInactive
             local value = key.value
             local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
             if not head then return nil end
             local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
             if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[161](key) -- unshare
+            local metadata = F[163](key) -- unshare
             if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
             if inactiveUntil > now then
               metadata.inactiveUntil = inactiveUntil
@@ -4555,20 +4577,20 @@ if nextKey or list and list[commandAt] then
             end
             return 33 + textBytes + 1
           end
-        elseif n <= 163 then
-          F[163] = function(key) -- Metadata.loadInactive
-            local metadata = F[161](key) -- unshare
+        elseif n <= 165 then
+          F[165] = function(key) -- Metadata.loadInactive
+            local metadata = F[163](key) -- unshare
             if not metadata.inactive then
               local text, trailer = F[71](metadata.inactiveText) -- StoredSpans.split
               local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
               local units, from, ends = unpack(merged)
               metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[147](text, 25, key.name, trailer) or {} -- Counts.decode
+              metadata.inactive = F[149](text, 25, key.name, trailer) or {} -- Counts.decode
             end
             return metadata.inactive, metadata.merged
           end
         else
-          F[164] = function(key) -- Metadata.encodeHeader
+          F[166] = function(key) -- Metadata.encodeHeader
             local metadata, policy = key.metadata, key.policy
             local header = policy.header
             if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -4581,21 +4603,21 @@ if nextKey or list and list[commandAt] then
                 break
               end
               local merged = metadata.merged
-              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[148](metadata.inactive) -- Counts.encode
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[150](metadata.inactive) -- Counts.encode
             until true
             local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
             return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
           end
         end
-      elseif n <= 170 then
-        if n <= 167 then
-          if n <= 165 then
-            F[165] = function(key, blockUs) -- Metadata.block
-              local metadata = F[161](key) -- unshare
+      elseif n <= 172 then
+        if n <= 169 then
+          if n <= 167 then
+            F[167] = function(key, blockUs) -- Metadata.block
+              local metadata = F[163](key) -- unshare
               if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
             end
-          elseif n <= 166 then
-            F[166] = function(key) -- Metadata.storeChoice
+          elseif n <= 168 then
+            F[168] = function(key) -- Metadata.storeChoice
               if key.metadata.isShared then
                 key.metadata = key.policy.metadata
               else
@@ -4603,7 +4625,7 @@ if nextKey or list and list[commandAt] then
               end
             end
           else
-            F[167] = function(fields) -- OldestWaiters.decodeWaiter
+            F[169] = function(fields) -- OldestWaiters.decodeWaiter
               local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
               local queues = {}
               for index = 4, #fields, 2 do
@@ -4612,8 +4634,8 @@ if nextKey or list and list[commandAt] then
               return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
             end
           end
-        elseif n <= 168 then
-          F[168] = function(queue) -- readOldest
+        elseif n <= 170 then
+          F[170] = function(queue) -- readOldest
             local value = queue.entryPosition and values[queue.entryPosition]
             if not value or #value < 24 then return nil end
             local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -4621,25 +4643,25 @@ if nextKey or list and list[commandAt] then
             if not isCurrent then return nil end
             return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
           end
-        elseif n <= 169 then
-          F[169] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-            local oldest = F[168](waiter.queues[keyIndex]) -- readOldest
+        elseif n <= 171 then
+          F[171] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+            local oldest = F[170](waiter.queues[keyIndex]) -- readOldest
             return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
           end
         else
-          F[170] = function(oldLimit, mark, limit) -- carryMark
-            if not F[190](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+          F[172] = function(oldLimit, mark, limit) -- carryMark
+            if not F[192](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
             local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
             return hasMoved and -mark or mark
           end
         end
-      elseif n <= 173 then
-        if n <= 171 then
-          F[171] = function(baseSum) -- createRefunds
+      elseif n <= 175 then
+        if n <= 173 then
+          F[173] = function(baseSum) -- createRefunds
             return { baseSum = baseSum, positions = {}, sizes = {} }
           end
-        elseif n <= 172 then
-          F[172] = function(refunds) -- totalOf
+        elseif n <= 174 then
+          F[174] = function(refunds) -- totalOf
             local total = refunds.baseSum
             for index = 1, #refunds.sizes do
               total = total + refunds.sizes[index]
@@ -4647,30 +4669,30 @@ if nextKey or list and list[commandAt] then
             return total
           end
         else
-          F[173] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[172](refunds) -- totalOf
+          F[175] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[174](refunds) -- totalOf
           end
         end
-      elseif n <= 174 then
-        F[174] = function(refunds, fullAt) -- Refunds.issueMark
-          local position = F[173](refunds, fullAt) -- Refunds.positionOf
+      elseif n <= 176 then
+        F[176] = function(refunds, fullAt) -- Refunds.issueMark
+          local position = F[175](refunds, fullAt) -- Refunds.positionOf
           local lastPosition = refunds.positions[#refunds.positions]
-          if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[172](refunds), {}, {} end -- totalOf
+          if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[174](refunds), {}, {} end -- totalOf
           return position
         end
-      elseif n <= 175 then
-        F[175] = function(policy) -- rulesIdOf
+      elseif n <= 177 then
+        F[177] = function(policy) -- rulesIdOf
           policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
           return policy.rulesId
         end
       else
-        F[176] = function(numbers) -- splitByLimit
+        F[178] = function(numbers) -- splitByLimit
           local byLimit, at = {}, 1
           while true do
             local baseSum, count = numbers[at], numbers[at + 1]
             if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
             at = at + 2
-            local refunds = F[171](baseSum) -- createRefunds
+            local refunds = F[173](baseSum) -- createRefunds
             for index = 1, count do
               refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
               at = at + 2
@@ -4679,40 +4701,40 @@ if nextKey or list and list[commandAt] then
           end
         end
       end
-    elseif n <= 188 then
-      if n <= 182 then
-        if n <= 179 then
-          if n <= 177 then
-            F[177] = function(key, text) -- Refunds.decode
+    elseif n <= 190 then
+      if n <= 184 then
+        if n <= 181 then
+          if n <= 179 then
+            F[179] = function(key, text) -- Refunds.decode
               local count = (#text - 8) / 8
-              local stored = F[176](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-              if #stored == #key.limits and string.sub(text, 1, 8) == F[175](key.policy) then return stored end -- rulesIdOf
+              local stored = F[178](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+              if #stored == #key.limits and string.sub(text, 1, 8) == F[177](key.policy) then return stored end -- rulesIdOf
               local limitCount = #key.limits
               local largest = 0
               for _2, refunds in ipairs(stored) do
-                largest = math.max(largest, F[172](refunds)) -- totalOf
+                largest = math.max(largest, F[174](refunds)) -- totalOf
               end
               local byLimit = {}
               for index = 1, limitCount do
-                byLimit[index] = F[171](largest) -- createRefunds
+                byLimit[index] = F[173](largest) -- createRefunds
               end
               return byLimit
             end
-          elseif n <= 178 then
-            F[178] = function(byLimit, policy) -- Refunds.encode
+          elseif n <= 180 then
+            F[180] = function(byLimit, policy) -- Refunds.encode
               local text, hasAny = '', false
               for _2, refunds in ipairs(byLimit) do
                 local numbers = { refunds.baseSum, #refunds.positions }
                 for index, position in ipairs(refunds.positions) do
                   numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
                 end
-                text = text .. pack(F[106](#numbers), unpack(numbers)) -- Numbers.formatOf
+                text = text .. pack(F[108](#numbers), unpack(numbers)) -- Numbers.formatOf
                 hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
               end
-              return hasAny and F[175](policy) .. text or '' -- rulesIdOf
+              return hasAny and F[177](policy) .. text or '' -- rulesIdOf
             end
           else
-            F[179] = function(limit, state, clearsPrevious) -- clearLimit
+            F[181] = function(limit, state, clearsPrevious) -- clearLimit
               if limit.keepsPrevious and not clearsPrevious then
                 if now < state[6] then F[22](state) end -- freeEarlier
                 if now < state[3] then state[2] = state[5] end
@@ -4726,15 +4748,15 @@ if nextKey or list and list[commandAt] then
               return nil
             end
           end
-        elseif n <= 180 then
-          F[180] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+        elseif n <= 182 then
+          F[182] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
             if onlyLimit then
               do
                 local position = parts[1].position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 local limit = key.limits[onlyLimit]
-                F[179](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+                F[181](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
                 if limit.entries then F[96](limit.entries) end -- Entries.delete
               end
             else
@@ -4752,10 +4774,10 @@ if nextKey or list and list[commandAt] then
                 key2.ledger = ledger
                 if not clearsPrevious then
                   do
-                    local inactive = F[163](key2) -- Metadata.loadInactive
-                    local oldInactive = F[163](key) -- Metadata.loadInactive
+                    local inactive = F[165](key2) -- Metadata.loadInactive
+                    local oldInactive = F[165](key) -- Metadata.loadInactive
                     for _2, count in ipairs(oldInactive) do
-                      local totalUntil = count.limit.keepsPrevious and F[179](count.limit, count.state) -- clearLimit
+                      local totalUntil = count.limit.keepsPrevious and F[181](count.limit, count.state) -- clearLimit
                       if totalUntil then
                         inactive[#inactive + 1] = count
                         key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -4763,7 +4785,7 @@ if nextKey or list and list[commandAt] then
                     end
                     local hasTotal = #inactive > 0
                     for index, limit in ipairs(key.limits) do
-                      local totalUntil = F[179](limit, key.states[index]) -- clearLimit
+                      local totalUntil = F[181](limit, key.states[index]) -- clearLimit
                       hasTotal = hasTotal or totalUntil ~= nil
                     end
                     if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -4776,8 +4798,8 @@ if nextKey or list and list[commandAt] then
             items[length] = 1
             F[20](parts) -- Answers.pushStates
           end
-        elseif n <= 181 then
-          F[181] = function(durationUs) -- formatDuration
+        elseif n <= 183 then
+          F[183] = function(durationUs) -- formatDuration
             local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
             for _2, unit in ipairs(units) do
               local name, unitUs = unpack(unit)
@@ -4786,26 +4808,26 @@ if nextKey or list and list[commandAt] then
             return nil
           end
         else
-          F[182] = function(limit) -- impliedId
+          F[184] = function(limit) -- impliedId
             if limit.kind == 'calendar-window' then
               return F[25](limit.rule) -- CalendarWindow.impliedId
             elseif limit.kind == 'bucket' then
               return '/1s'
             elseif limit.kind == 'concurrency' then return '/concurrency' end
-            return '/' .. (limit.windowUs and F[181](limit.windowUs) or limit.rule) -- formatDuration
+            return '/' .. (limit.windowUs and F[183](limit.windowUs) or limit.rule) -- formatDuration
           end
         end
-      elseif n <= 185 then
-        if n <= 183 then
-          F[183] = function(limit, text) -- setIdentity
+      elseif n <= 187 then
+        if n <= 185 then
+          F[185] = function(limit, text) -- setIdentity
             limit.text = text
             limit.needsSameId = string.sub(text, 1, 1) == '~'
             limit.countId = limit.needsSameId and string.sub(text, 2) or text
             limit.rule = string.match(limit.countId, '[^=]*$')
-            limit.id = string.match(limit.countId, '^(.*)=') or F[182](limit) -- impliedId
+            limit.id = string.match(limit.countId, '^(.*)=') or F[184](limit) -- impliedId
           end
-        elseif n <= 184 then
-          F[184] = function(rule, pattern) -- numbersIn
+        elseif n <= 186 then
+          F[186] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -4814,10 +4836,10 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         else
-          F[185] = function(rule) -- createKnownLimit
+          F[187] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[184]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[186]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
@@ -4825,23 +4847,23 @@ if nextKey or list and list[commandAt] then
             return limit
           end
         end
-      elseif n <= 186 then
-        F[186] = function(rule) -- createUnknownLimit
+      elseif n <= 188 then
+        F[188] = function(rule) -- createUnknownLimit
           local width = string.match(rule, '^(%d%d?)%l')
           if not width then return nil end
           hasSkippedCount = true
           return { algorithm = { width = tonumber(width), mark = 1 } }
         end
-      elseif n <= 187 then
-        F[187] = function(policy) -- Rules.nameLimits
+      elseif n <= 189 then
+        F[189] = function(policy) -- Rules.nameLimits
           if policy.limits[1].rule then return end
           local nextText = string.gmatch(policy.rules, '[^;]+')
           for _2, limit in ipairs(policy.limits) do
-            F[183](limit, nextText()) -- setIdentity
+            F[185](limit, nextText()) -- setIdentity
           end
         end
       else
-        F[188] = function(limit) -- familyOf
+        F[190] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -4850,23 +4872,23 @@ if nextKey or list and list[commandAt] then
           return limit.rule
         end
       end
-    elseif n <= 194 then
-      if n <= 191 then
-        if n <= 189 then
-          F[189] = function(first, second) -- SameLimit.hasSameFamily
-            return F[188](first) == F[188](second) -- familyOf, familyOf
+    elseif n <= 196 then
+      if n <= 193 then
+        if n <= 191 then
+          F[191] = function(first, second) -- SameLimit.hasSameFamily
+            return F[190](first) == F[190](second) -- familyOf, familyOf
           end
-        elseif n <= 190 then
-          F[190] = function(first, second) -- SameLimit.hasSamePace
-            return F[189](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
+        elseif n <= 192 then
+          F[192] = function(first, second) -- SameLimit.hasSamePace
+            return F[191](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
           end
         else
-          F[191] = function(limit) -- hasName
+          F[193] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         end
-      elseif n <= 192 then
-        F[192] = function(oldCounts, limits) -- countUses
+      elseif n <= 194 then
+        F[194] = function(oldCounts, limits) -- countUses
           local all, byId, byUnit = {}, {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             all[#all + 1] = limit
@@ -4881,53 +4903,53 @@ if nextKey or list and list[commandAt] then
           end
           return { limits = all, byId = byId, byUnit = byUnit }
         end
-      elseif n <= 193 then
-        F[193] = function(new, uses) -- areAloneInPace
+      elseif n <= 195 then
+        F[195] = function(new, uses) -- areAloneInPace
           local changed2 = 0
           for _2, limit in ipairs(uses.limits) do
-            if not (uses.byId[limit.id] > 1) and F[190](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
+            if not (uses.byId[limit.id] > 1) and F[192](limit, new) then changed2 = changed2 + 1 end -- SameLimit.hasSamePace
           end
           return changed2 == 2
         end
       else
-        F[194] = function(old, new, uses) -- isSameLimit
+        F[196] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[191](old) and F[191](new) then return F[190](old, new) and F[193](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
-          local onlyNameDiffers = (F[191](old) or F[191](new)) and F[190](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[193](old) and F[193](new) then return F[192](old, new) and F[195](new, uses) end -- hasName, hasName, SameLimit.hasSamePace, areAloneInPace
+          local onlyNameDiffers = (F[193](old) or F[193](new)) and F[192](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       end
-    elseif n <= 197 then
-      if n <= 195 then
-        F[195] = function(oldCounts, limit, uses) -- findSameCount
+    elseif n <= 199 then
+      if n <= 197 then
+        F[197] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[194](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[196](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
-      elseif n <= 196 then
-        F[196] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[192](oldCounts, limits) -- countUses
+      elseif n <= 198 then
+        F[198] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[194](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[195](oldCounts, limit, uses) -- findSameCount
-            if count and F[189](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[197](oldCounts, limit, uses) -- findSameCount
+            if count and F[191](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       else
-        F[197] = function(count, limits) -- SameLimit.findBucketVersion
-          local kept = count.limit.kind == 'bucket' and F[196]({ count }, limits) or {} -- SameLimit.keptCounts
+        F[199] = function(count, limits) -- SameLimit.findBucketVersion
+          local kept = count.limit.kind == 'bucket' and F[198]({ count }, limits) or {} -- SameLimit.keptCounts
           for index, limit in ipairs(limits) do
             if kept[index] and count.limit.rate / count.limit.periodUs >= limit.rate / limit.periodUs then return limit end
           end
           return nil
         end
       end
-    elseif n <= 198 then
-      F[198] = function(parts) -- TakeOrCharge.run
+    elseif n <= 200 then
+      F[200] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -4938,7 +4960,7 @@ if nextKey or list and list[commandAt] then
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
-              if key.policy.hasCounts then F[166](key) end -- Metadata.storeChoice
+              if key.policy.hasCounts then F[168](key) end -- Metadata.storeChoice
               F[104](key, part.cost) -- KeyState.charge
             end
           end
@@ -4950,11 +4972,11 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[127](parts) -- Answers.pushPeeks
+          F[129](parts) -- Answers.pushPeeks
         end
       end
-    elseif n <= 199 then
-      F[199] = function(key, addition) -- Tallies.add
+    elseif n <= 201 then
+      F[201] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -4972,11 +4994,10 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[200] = function(parts) -- Usage.run
+      F[202] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
-        local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[128](key, 0, lastChoice) -- Answers.pushPrefix
+        F[130](key, 0, key.metadata.choice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
@@ -5027,5 +5048,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script f22688b8670bcb819c09df0ad73f142afe4ea131 and "user_script:12", see line 12.
+-- If an error of Redis names the script 774c6f01102702904cc84f564b7f57dcd73aa579 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -12,11 +12,9 @@ export class CodePolicies implements PolicyEditor {
   readonly #inForce: PolicyEntries;
   /** The policies as the code has them. Each is the very one in force, unless an operator has edited it. */
   readonly #code: PolicyEntries;
-  /** The policies whose requests have carried a grant. The limiter adds to it. */
-  readonly #withCarriedGrants: ReadonlySet<string>;
   /** Puts the operator's changes on top of the code's policies, and writes the result to the limiter. */
   readonly #live: LivePolicies;
-  /** The policies in which the code has called setOverride() or passed a grant. The dashboard cannot see those. */
+  /** The policies in which the code has called setOverride(). The dashboard cannot see those overrides. */
   readonly #withKeyLimits = new Set<string>();
   /** A cache, which each edit that affects it clears. */
   #published: PublishedCode | undefined;
@@ -24,17 +22,12 @@ export class CodePolicies implements PolicyEditor {
   constructor(entries: PolicyEntries, live: LivePolicies) {
     this.#inForce = entries;
     this.#code = entries.copy();
-    this.#withCarriedGrants = entries.targets.policiesWithCarriedGrants;
     this.#live = live;
     for (const name of this.#code.listWritten()) this.#apply(name);
   }
 
   /** The same object until the code changes it. */
   get published(): PublishedCode {
-    for (const name of this.#withCarriedGrants) {
-      if (this.#code.named(name) !== undefined) this.#noteKeyLimits(name);
-    }
-
     this.#published ??= {
       policies: Object.fromEntries(
         this.#code.listWritten().map((name) => [name, this.#optionsOf(name)]),

@@ -3,8 +3,14 @@
 import assert from "node:assert/strict";
 import { manualClock } from "tidegate";
 import { AS_ADMIN } from "tidegate-test-support/admin-token";
+import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import {
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
 import { describe, type TestContext, test } from "vitest";
 import { createConfiguration } from "../src/configuration.ts";
 import { hashCredential } from "../src/frontends/credential-keys.ts";
@@ -161,6 +167,68 @@ test("a pattern matches the credential itself, and its kind also matches the has
   assert.equal((await node.explain({ policy: "api", key: HASH })).plan, "trial");
 });
 
+describe("of two patterns, the one with more characters as it was written wins", () => {
+  const CASES: [key: string, winner: string, loser: string][] = [
+    ["acme|/admin/export|192.0.2.1", "*|/admin/export|192.0.2.1", "acme|*"],
+    [`${SECRET}|/admin/export|me`, `${SECRET}|*`, "*|/admin/export|me"],
+    ["acme|/a|globex", "*|globex", "acme|*"],
+    ["acme|/a|zeta", "acme|*", "*|zeta"],
+    ["acme|/a|me", "acme|/a|me", "acme|/a|me*"],
+    [`acme|/${"a".repeat(300)}|me`, `acme|/${"a".repeat(300)}|me`, "acme|*"],
+  ];
+
+  test.for(CASES)("%#", async ([key, winner, loser], context) => {
+    const parts = ["header:X-Api-Key", "path", "header:X-Session"];
+    const overrides = [
+      { key: winner, blocked: true },
+      { key: loser, unlimited: true },
+    ];
+    const forwardAuth = { api: { policy: "api", key: parts } };
+    const node = await serve(context, { forwardAuth }, { overrides });
+
+    assert.equal((await node.check(key)).limitName, "blocked");
+  });
+});
+
+test("a pattern matches although two endpoints have their credentials in different places", async (context) => {
+  const forwardAuth = {
+    api: { policy: "api", key: ["header:X-Api-Key", "method", "path"] },
+    other: { policy: "api", key: ["ip", "header:X-Api-Key"] },
+  };
+  const overrides = [{ key: "*|/export", blocked: true }];
+  const node = await serve(context, { forwardAuth }, { overrides });
+
+  assert.equal((await node.check(`${SECRET}|GET|/export`)).limitName, "blocked");
+  assert.equal((await node.check(`${SECRET}|GET|/other`)).allowed, true);
+});
+
+test("under Envoy Gateway, overrides and commands can still name a user id", async (context) => {
+  const descriptors = [{ key: "rule-0-match-0", policy: "api" }];
+  const node = await serve(context, { envoy: { domains: { edge: { descriptors } } } });
+  await node.batch({
+    set: [
+      { key: "ann", plan: "pro" },
+      { key: "a*", plan: "trial" },
+      { key: "*@example.com", blocked: true },
+      { key: "192.0.2.0/24", plan: "pro" },
+    ],
+  });
+
+  const remaining: unknown[] = [];
+  for (const user of ["ann", "al", "al@example.com", "192.0.2.7", "bob"]) {
+    const { statuses } = await shouldRateLimit(
+      node.grpc.channel,
+      requestOf(`rule-0-match-0=${user}`),
+    );
+    remaining.push(statuses[0]!.limitRemaining ?? statuses[0]!.code);
+  }
+
+  assert.deepEqual(remaining, [99, 2, "OVER_LIMIT", 99, 9]);
+  assert.equal((await node.explain({ policy: "api", key: "bob" })).limits[0]!.remaining, 9);
+  const { matches } = await node.call<{ matches: unknown[] }>("GET", "/history?search=bob");
+  assert.equal(matches.length, 1);
+});
+
 // A policy without a proxy stores keys as version 0.1 did. A reload then adds the proxies.
 describe("data under the plain key", () => {
   async function serveBeforeHashing(context: TestContext, sections = {}, policy = {}, ports = {}) {
@@ -236,5 +304,98 @@ describe("data under the plain key", () => {
     await node.service.reload({ configuration } as never);
     assert.equal((await node.check(SECRET, 0)).remaining, 1_000);
     assert.ok((await node.check(HASH, 0)).remaining < 1_000);
+  });
+});
+
+describe("several nodes", { skip: withoutRedis }, () => {
+  const POLICY = { timeout: "1s" };
+
+  async function openRedis(context: TestContext): Promise<RedisServer> {
+    const redis = await startRedis();
+    context.onTestFinished(() => redis.stop());
+    return redis;
+  }
+
+  /** Counts 4 units for each key under its plain name. */
+  async function countPlainly(context: TestContext, store: string, keys = [SECRET]) {
+    const former = await serve(context, { store }, POLICY);
+    for (const key of keys) await former.check(key, 4);
+    return former;
+  }
+
+  /** Returns a function that returns all commands that Redis has received since. */
+  async function monitor(context: TestContext, { client }: RedisServer) {
+    const commands: string[] = [];
+    const connection = await client.monitor();
+    context.onTestFinished(() => connection.disconnect());
+    connection.on("monitor", (_, args: string[]) => commands.push(args.join(" ")));
+    return async () => {
+      await client.echo("the end");
+      await eventually(() => assert.ok(commands.includes("echo the end")));
+      return commands.join("\n");
+    };
+  }
+
+  test("the hash reaches a plain count on a node that has never seen the credential", async (context) => {
+    const { url: store } = await openRedis(context);
+    await countPlainly(context, store);
+    const busy = await serve(context, { ...PROXIES, store }, POLICY);
+    const other = await serve(context, { ...PROXIES, store }, POLICY);
+    assert.equal(await busy.visit(), 5);
+
+    assert.equal((await other.explain({ policy: "api", key: HASH })).limits[0]!.remaining, 5);
+    assert.equal((await other.check(HASH)).remaining, 4);
+    await other.post("reset", { key: HASH });
+    assert.equal(await busy.visit(), 9);
+  });
+
+  test("the plain keys of all servers of a Cluster are found, with any characters", async (context) => {
+    const cluster = await startRedisCluster();
+    context.onTestFinished(() => cluster.stop());
+    const keys = Array.from({ length: 12 }, (_, index) => `a}%25:{é${index}`);
+    await countPlainly(context, cluster.url, keys);
+
+    const node = await serve(context, { ...PROXIES, store: cluster.url }, POLICY);
+
+    for (const key of keys) assert.equal((await node.check(hashCredential(key))).remaining, 5);
+  });
+
+  test("Redis receives no credential that it does not have already", async (context) => {
+    const redis = await openRedis(context);
+    await countPlainly(context, redis.url, ["an-older-key"]);
+    const readCommands = await monitor(context, redis);
+
+    const node = await serve(context, { ...PROXIES, store: redis.url }, POLICY);
+    assert.deepEqual([await node.visit(), await node.visit("an-older-key")], [9, 5]);
+
+    const commands = await readCommands();
+    assert.ok(commands.includes(HASH));
+    assert.ok(!commands.includes(RANDOM_PART));
+  });
+
+  test("a plain key that an older node adds later is found too", async (context) => {
+    const { url: store } = await openRedis(context);
+    const node = await serve(context, { ...PROXIES, store }, POLICY);
+
+    await countPlainly(context, store);
+
+    const explain = () => node.explain({ policy: "api", key: HASH });
+    await eventually(async () => assert.equal((await explain()).limits[0]!.remaining, 6));
+  });
+
+  test("without SCAN, counts come along, and a reset or unblock by hash reaches them", async (context) => {
+    const { url: store, client } = await openRedis(context);
+    await client.call("ACL", "SETUSER", "default", "-scan");
+    const former = await countPlainly(context, store);
+    const busy = await serve(context, { ...PROXIES, store }, POLICY);
+    const other = await serve(context, { ...PROXIES, store }, POLICY);
+    assert.equal(await busy.visit(), 5);
+    const block = { policy: "api", key: SECRET, duration: "1h" };
+    await former.http("POST", "/v1/block", block, { headers: AS_ADMIN });
+
+    await other.post("unblock", { key: HASH });
+    await eventually(async () => assert.equal(await busy.visit(), 4));
+    await other.post("reset", { key: HASH });
+    await eventually(async () => assert.equal((await busy.check(SECRET, 0)).remaining, 10));
   });
 });

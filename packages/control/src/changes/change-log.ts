@@ -137,8 +137,8 @@ export class ChangeLog {
     hashKeyOf(change, this.#hashers?.get(change.policy));
     this.#changes.push(change);
     this.#byId.set(change.id, change);
-    if (replaces !== undefined) this.#replacedAt.set(replaces, at);
-    this.#latest.offer(change);
+    if (replaces !== undefined) this.#replace(replaces, at);
+    this.#offer(change);
     if (isSlot(change.slot)) this.#maxSlot = Math.max(this.#maxSlot, change.slot);
 
     this.#digest = (this.#digest + weightOf(change)) % DIGEST_RANGE;
@@ -163,7 +163,7 @@ export class ChangeLog {
     for (const change of affected) this.#latest.delete(change);
     for (const change of affected) {
       hashKeyOf(change, hashers?.get(change.policy));
-      this.#latest.offer(change);
+      this.#offer(change);
     }
     return affected;
   }
@@ -186,7 +186,7 @@ export class ChangeLog {
 
     // An earlier change may be the last of its target again.
     for (const change of kept) {
-      this.#latest.offer(change);
+      this.#offer(change);
       yield;
     }
     return droppedLatest;
@@ -217,6 +217,17 @@ export class ChangeLog {
       .reduce((sum, change) => (sum + weightOf(change)) % DIGEST_RANGE, knownDigest);
     if (digestOfReader === this.#digest) this.delivery.noteShared(this.lastAt);
     return { ...this.head(), entries, position, isLast: position === length };
+  }
+
+  /** The replaced change may seem to have another target: its key may be a credential that this node does not hash. */
+  #replace(id: string, at: string): void {
+    this.#replacedAt.set(id, at);
+    const replaced = this.#byId.get(id);
+    if (replaced !== undefined) this.#latest.delete(replaced);
+  }
+
+  #offer(change: Change): void {
+    if (!this.isReplaced(change)) this.#latest.offer(change);
   }
 
   /** Removes a change from the totals and the indexes. */

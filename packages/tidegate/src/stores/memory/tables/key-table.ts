@@ -302,12 +302,18 @@ export class KeyTable {
     this.#setMetadata(slot, { ...this.#metadataAt(slot), blockedUntil: 0, blockUs: 0 });
   }
 
-  /** Stores which limits the key's last charge chose, so that `usage` can find them again. */
+  /** Stores the plan and the grants of the key's last check, so that `usage` can find them again. */
   setChoice(slot: number, choice: string): void {
     const metadata = this.#metadataAt(slot);
     if (choice !== metadata.choice && !this.isShared(slot)) {
       this.#setMetadata(slot, { ...metadata, choice });
     }
+  }
+
+  /** Like setChoice(), after a denial. An unused key gets no record, because a store need not keep such a key. */
+  setDeniedChoice(slot: number, choice: string, now: number): void {
+    const isNew = choice !== this.#metadataAt(slot).choice;
+    if (isNew && this.resetAfter(slot, now) > 0) this.setChoice(slot, choice);
   }
 
   /** Call it with the units that a key has taken, or below 0 with those that it has given back. */
