@@ -10,6 +10,7 @@ export {
   endOf,
   inOrder,
   isKnown,
+  MAX_SLOTS,
   parseChange,
   sizeOf,
   toJson,
@@ -18,11 +19,11 @@ export { ChangeLog } from "./changes/change-log.ts";
 export {
   defineOverride,
   defineWithOverrides,
-  isPlanOnly,
   type OverrideDefinition,
   type PolicyDefinition,
   untilOf,
 } from "./changes/definitions.ts";
+export { Delivery } from "./changes/delivery.ts";
 export { editsBetween } from "./changes/diff-policies.ts";
 export {
   digestOf,
@@ -32,7 +33,8 @@ export {
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export {
-  combineOverrides,
+  findReplacedLayer,
+  isBlock,
   isBlockedInFileSince,
   overrideSetBy,
   policyAfterChange,

@@ -1,13 +1,14 @@
 // Turns edits into changes. An edit is an admin's request: a new value for a target, such as a policy or the override
 // of a key. A change is its entry in the shared log, with a revision, the previous value and a summary.
 
+import { isPlanOnly } from "tidegate/internal/options";
 import {
   type Action,
   type Change,
   type ChangeLog,
   digestOf,
   isAction,
-  isPlanOnly,
+  isBlock,
   type LivePolicies,
   type OverrideDefinition,
 } from "tidegate-control";
@@ -38,6 +39,8 @@ export interface Edit extends Action {
    * shows that its author saw that block. With today's digest, an undo would lift a block that was written since.
    */
   readonly fileDigest?: string | undefined;
+  /** Likewise, a block that is restored reaches no further than it did. */
+  readonly blocksAll?: boolean | undefined;
 }
 
 export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
@@ -52,6 +55,7 @@ interface Basis {
   adds?: Change["adds"];
   /** The ids of the policy's limits, by which an override finds the limits that it replaces. */
   ids?: Change["ids"];
+  blocksAll?: Change["blocksAll"];
 }
 
 const ID_BYTES = 6;
@@ -111,7 +115,7 @@ function draftDefinition(
   const latestChange = log.latest(edit);
   const changeInForce = log.inForce(edit, nowMs);
   const wasSet = changeInForce !== undefined;
-  rejectConflict(log, edit, { last: latestChange, isInForce: wasSet });
+  rejectConflict(log, edit, nowMs);
 
   const inFile = edit.kind === "grant" ? null : policies.inFile(edit.policy, edit.key);
   const withoutChanges = replacesDefinition(edit, inFile) ? inFile : null;
@@ -144,6 +148,8 @@ function findBasis(edit: Edit, inFile: Change["after"], policies: LivePolicies):
   const { kind, policy, value } = edit;
   const basis: Basis = { fileDigest: digestOf(inFile) };
 
+  if (isBlock(value)) basis.blocksAll = true;
+
   const added = findAdded(policies, edit, value);
   if (added.length > 0) basis.adds = added;
 
@@ -159,25 +165,29 @@ function replacesDefinition({ kind }: Edit, inFile: Change["after"]): boolean {
 }
 
 /** Optimistic locking: an edit may replace a change only if its author has seen that change. */
-function rejectConflict(
-  log: ChangeLog,
-  { revision, value }: Edit,
-  { last, isInForce }: { last: Change | undefined; isInForce: boolean },
-): void {
+function rejectConflict(log: ChangeLog, edit: Edit, nowMs: number): void {
+  const { revision } = edit;
   if (revision !== undefined && revision > log.revision) {
     const detail = `revision must be at most the current one, ${log.revision}, got ${revision}`;
     throw new ProblemError("conflict", detail, "revision");
   }
-  if (last === undefined) return;
 
-  // Without a revision, an edit may create or remove a definition, but not overwrite one.
-  const isUnseen = revision === undefined ? isInForce && value !== null : last.revision > revision;
-  if (isUnseen) {
+  const unseen = findUnseen(log, edit, nowMs);
+  if (unseen !== undefined) {
     throw conflictWith(
-      last,
-      `To replace it, repeat the request with revision ${last.revision} (--revision on the command line).`,
+      unseen,
+      `To replace it, repeat the request with revision ${unseen.revision} (--revision on the command line).`,
     );
   }
+}
+
+function findUnseen(log: ChangeLog, edit: Edit, nowMs: number): Change | undefined {
+  const { revision, value } = edit;
+  // Without a revision, an edit may create or remove a definition, but not overwrite one.
+  if (revision === undefined) return value === null ? undefined : log.inForce(edit, nowMs);
+
+  const related = [log.latest(edit), ...log.layersOf(edit, nowMs)];
+  return related.find((change) => change !== undefined && change.revision > revision);
 }
 
 function describeCaveat(edit: Edit, policies: LivePolicies): string {

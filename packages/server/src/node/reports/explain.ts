@@ -65,7 +65,8 @@ export async function explain(
     ? "The override decides; no count is needed."
     : describeFreshness(node, decision, livePolicy.coordination);
 
-  const limits = readLimits(node, { ...request, plan: decision.plan }, override);
+  const plan = override?.blocked ? findPlanUnderBlock(node, request) : decision.plan;
+  const limits = readLimits(node, { ...request, plan }, override);
   const outlook = buildOutlook(decision, limits.applied, record?.limits);
 
   const remarks: Remarks = {
@@ -86,7 +87,7 @@ export async function explain(
     ...request,
     key: policies.hashOverrideKey(policy, request.key),
     code: showCode(policies, policy),
-    plan: override?.blocked ? findPlanUnderBlock(node, request) : decision.plan,
+    plan,
     ...describePast(history, override?.blocked ? [] : limits.applied),
     summary: summary.join(" "),
     ...outlook,
@@ -120,7 +121,7 @@ function findPlanUnderBlock(
 ): string | undefined {
   const key = control.policies.hashOverrideKey(policy, givenKey);
   const nowMs = sharedClock.nowMs();
-  const change = control.changes.log.inForce({ kind: "plan", policy, key }, nowMs);
+  const [change] = control.changes.log.layersOf({ kind: "plan", policy, key }, nowMs);
   const changed = change ? overrideSetBy(change) : undefined;
   const assigned = changed ?? (control.policies.inFile(policy, key) as OverrideDefinition | null);
 
