@@ -85,7 +85,9 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
   ])
     test(`a grant follows an upgrade to a plan with ${change}`, async () => {
       const { limiter, request } = limiterOf(free, { plans: { pro } });
-      const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
+      // On a store's real clock, only a grant of the month's first day shows that it outlasts midnight.
+      const at = (await limiter.usage({ ...request, plan: "pro" })).limits[0]!.periodStart;
+      const grants = [limiter.prepareGrant(request, { id: "a", units: 500, at })];
       const upgraded = { ...request, plan: "pro", grants };
 
       assert.equal((await limiter.check({ ...upgraded, cost: 50_000 + 500 })).allowed, true);

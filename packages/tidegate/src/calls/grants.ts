@@ -14,6 +14,7 @@ import { findGrantedWindow, type Grant } from "../policy/grants/granted-window.t
 import type { LimitSet } from "../policy/limit-set.ts";
 import { limitSetsOf } from "../policy/plans.ts";
 import { validateId } from "../policy/request.ts";
+import { splitChoice } from "../policy/stored-choice.ts";
 import type { CallContext } from "./call-context.ts";
 import { buildGrant, type KeyLimits } from "./grant-period.ts";
 import { chooseWindowToRaise, type GrantTerms, lookUpWindow } from "./grant-window.ts";
@@ -25,7 +26,7 @@ interface KeyHistory {
   readonly earlier: Grant | undefined;
   /** The limits of the key's last check. */
   readonly lastLimits: LimitSet;
-  /** False if no check is on record, so that the key's requests may name any plan. */
+  /** False if `lastLimits` are a guess, so that the key's requests may name any plan. */
   readonly isPlanKnown: boolean;
 }
 
@@ -38,8 +39,10 @@ export function prepareGrant(
   const resolved = resolve(context, request);
   if (resolved.entry.coordination === "gossip") throw gossipError();
 
-  // As in a check, a request without a plan has the policy's own limits.
-  const history = { earlier: undefined, lastLimits: resolved.target.limits, isPlanKnown: true };
+  // This call is synchronous, so it cannot read the key's last check. If it names no plan, the checks may name any.
+  const { limits } = resolved.target;
+  const [chosenLimits] = splitChoice(limits.choice);
+  const history = { earlier: undefined, lastLimits: limits, isPlanKnown: chosenLimits !== "" };
   const grant = resolveGrant(context, resolved, options, history);
   return {
     version: GRANT_VERSION,

@@ -43,14 +43,14 @@ interface Case {
 const billedOn = (startsOn: number) => ({ limits: [{ ...PER_MONTH, startsOn }] });
 
 const CASES: Case[] = [
-  ...["day", "month", "year"].map((plan) => ({
-    name: `it is made under the policy's own daily limit, and the key takes the plan "${plan}"`,
-    checked: { plan },
-    days: 1,
-  })),
+  { name: "it names no plan, and the key's is daily", checked: { plan: "day" }, days: 1 },
   {
-    name: "its plan is yearly",
-    granted: { plan: "year" },
+    name: "it names no plan, and the key's is monthly",
+    checked: { plan: "month" },
+    days: DAYS_TO_FEBRUARY,
+  },
+  {
+    name: "it names no plan, and the key's is yearly",
     checked: { plan: "year" },
     days: DAYS_TO_NEXT_YEAR,
   },

@@ -14,7 +14,10 @@ function openInMarch() {
     policies: {
       api: {
         limits: [calendarWindow({ name: "quota", limit: 1_000, per: "month", keepPrevious: true })],
-        plans: { yearly: [calendarWindow({ name: "quota", limit: 12_000, per: "year" })] },
+        plans: {
+          monthly: [calendarWindow({ name: "quota", limit: 1_000, per: "month" })],
+          yearly: [calendarWindow({ name: "quota", limit: 12_000, per: "year" })],
+        },
       },
     },
   });
@@ -26,12 +29,26 @@ function openInMarch() {
 
 test("a top-up that was spent in March does not come back with a yearly plan in June", async () => {
   const { limiter, moveTo } = openInMarch();
-  const grants = [limiter.prepareGrant(ADA, { id: "a", units: 500 })];
-  assert.equal((await limiter.check({ ...ADA, grants, cost: 1_500 })).allowed, true);
+  const monthly = { ...ADA, plan: "monthly" } as const;
+  const grants = [limiter.prepareGrant(monthly, { id: "a", units: 500 })];
+  assert.equal((await limiter.check({ ...monthly, grants, cost: 1_500 })).allowed, true);
 
   moveTo("2027-06-10");
 
   assert.equal((await limiter.check({ ...ADA, plan: "yearly", grants })).limit, 12_000);
+});
+
+test("a top-up that names no plan lasts for the period of the plan that the checks name", async () => {
+  const { limiter, moveTo } = openInMarch();
+  const earlier = [limiter.prepareGrant(ADA, { id: "a", units: 200 })];
+  // Grants in the request are no choice of a plan.
+  const later = limiter.prepareGrant({ ...ADA, grants: earlier }, { id: "b", units: 300 });
+
+  moveTo("2027-04-02");
+
+  const grants = [...earlier, later];
+  assert.equal((await limiter.check({ ...ADA, plan: "yearly", grants })).limit, 12_500);
+  assert.equal((await limiter.check({ ...ADA, grants })).limit, 1_000);
 });
 
 test("a top-up of a yearly plan stays on record for the year", async () => {

@@ -11,8 +11,8 @@ export interface GrantOptions {
   /** The grant is for the period that contains this time: ISO 8601, or milliseconds since the epoch. Default: now. */
   readonly at?: string | number | undefined;
   /**
-   * The end of the key's billing period, in the same form. Default: that of the limits that a check of the same request
-   * would have. A plan with shorter periods has the grant in only one of them.
+   * The end of the key's billing period, in the same form. Default: that of the key's plan or, if neither the request
+   * nor an override has one, the latest among all plans. A plan with shorter periods has the grant in only one of them.
    *
    * This is no expiry date: pass the `periodEnd` from `usage`. With a date in the key's next period, the grant still
    * ends with the current one. A date beyond the longest period of any plan is rejected.
