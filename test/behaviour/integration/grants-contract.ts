@@ -170,6 +170,23 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     assert.partialDeepStrictEqual(limits, [{ used: 72, limit: 75, granted: 5 }]);
   });
 
+  test("a recorded grant does not raise another window under a plan that lacks its own", async () => {
+    const small = quota(100, "day", "day");
+    const large = [...quota(1_000, "day", "day"), ...monthly(12_000)];
+    const { limiter, request } = limiterOf(small, { plans: { small, large } });
+    const onLarge = { ...request, plan: "large" };
+    const grants = [limiter.prepareGrant(onLarge, { id: "a", units: 500, limit: "month" })];
+
+    await limiter.check({ ...onLarge, grants });
+
+    const { limits } = await limiter.usage({ ...request, plan: "small" });
+    assert.partialDeepStrictEqual(limits, [{ used: 1, limit: 100 }]);
+    assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
+      { limit: 1_000 },
+      { limit: 12_500 },
+    ]);
+  });
+
   test("usage shows that a grant after a trial leaves nothing", async () => {
     const { limiter, policy, request } = limiterOf(monthly(5_000));
     await limiter.check({ ...request, cost: 3_000 });

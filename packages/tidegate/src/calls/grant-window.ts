@@ -14,7 +14,7 @@ import type { GrantOptions } from "../policy/grants/grant-options.ts";
 import {
   findGrantedWindow,
   type Grant,
-  idPairOf,
+  listIdPairs,
   windowsOf,
 } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
@@ -98,8 +98,7 @@ function rejectDistantEnd(
 
 /** The key's limits may change later. These ids let findGrantedWindow() recognise the window among the new ones. */
 export function identifyWindow({ set, window }: FoundWindow): WindowIdentity {
-  const withSameUnit = windowsOf(set).filter(({ unit }) => unit === window.unit);
-  return { limit: window.id, ids: withSameUnit.map(idPairOf) };
+  return { limit: window.id, ids: listIdPairs(set, window) };
 }
 
 /** Returns the "counterparts" of a window: in each of these sets, the one that a grant for `found` would raise. */

@@ -2,16 +2,19 @@
 // string, the `choice` of a Policy:
 //
 //   the plan, or the request's own limits as JSON, or ""     then, if the request has carried grants:
-//   a line feed, and their sums as JSON                      [["month","/month",500,1772323200000]]
+//   a line feed, and their sums as JSON                      [["month",500,1772323200000,[["month","/month"]]]]
 //
 // It has sums instead of the grants themselves, because each check sends it, and equal records share their memory.
 
-import { readIdPair } from "../algorithms/same-limit.ts";
+import { type IdPair, readIdPair } from "../algorithms/same-limit.ts";
 import type { Grant } from "./grants/grant-options.ts";
 import { type LimitChoice, MAX_ID_LENGTH } from "./request.ts";
 
-/** Units that raise one calendar window until one time. The window has its id, and the id without its name. */
-export type GrantSum = [id: string, unnamedId: string, units: number, endMs: number];
+/**
+ * Units that raise one calendar window until one time. As in a grant, `ids` lists all windows with the same unit, so
+ * that the right one can be found in another plan.
+ */
+export type GrantSum = [limit: string, units: number, endMs: number, ids: readonly IdPair[]];
 
 /** Neither the name of a plan nor a list of limits can contain it. */
 const SEPARATOR = "\n";
@@ -48,7 +51,8 @@ export function readChosenGrants(
   const [, json] = splitChoice(choice);
   const sums: GrantSum[] = json === "" ? [] : JSON.parse(json);
 
-  return sums.map(([limit, unnamedId, units, endMs], index) => {
+  return sums.map(([limit, units, endMs, ids], index) => {
+    const window = readIdPair(ids.find(([id]) => id === limit)!);
     const end = new Date(endMs).toISOString();
     return {
       // An operator's grant with the same id would replace this one, but such an id cannot be so long.
@@ -59,8 +63,8 @@ export function readChosenGrants(
       at: new Date(nowUs / 1_000).toISOString(),
       periodEnd: end,
       limit,
-      ids: [[limit, unnamedId]],
-      period: { per: readIdPair([limit, unnamedId]).period, end },
+      ids,
+      period: { per: window.period, end },
     };
   });
 }

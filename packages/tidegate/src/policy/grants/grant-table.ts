@@ -15,7 +15,7 @@ import {
   findRaisedUntil,
   type Grant,
   type GrantEntry,
-  idPairOf,
+  listIdPairs,
   toEntry,
 } from "./granted-window.ts";
 import { RaisedLimits } from "./raised-limits.ts";
@@ -110,9 +110,9 @@ function encodeSums(limitSet: LimitSet, grants: readonly GrantEntry[], nowUs: nu
     const sum = getOrCreate(
       sums,
       `${window.id} ${endMs}`,
-      (): GrantSum => [...idPairOf(window), 0, endMs],
+      (): GrantSum => [window.id, 0, endMs, listIdPairs(limitSet, window)],
     );
-    sum[2] = Math.min(sum[2] + grant.units, MAX_UNITS);
+    sum[1] = Math.min(sum[1] + grant.units, MAX_UNITS);
   }
   return sums.size === 0 ? "" : JSON.stringify([...sums.values()].sort());
 }

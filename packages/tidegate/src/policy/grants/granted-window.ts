@@ -107,6 +107,13 @@ export function windowsOf({ limits }: LimitSet): CalendarLimit[] {
   return limits.filter((limit) => limit.algorithm === "calendar-window");
 }
 
+/** Returns the `ids` of a grant for a window: those of all windows with its unit. */
+export function listIdPairs(set: LimitSet, window: CalendarLimit): IdPair[] {
+  return windowsOf(set)
+    .filter(({ unit }) => unit === window.unit)
+    .map(idPairOf);
+}
+
 /** Returns the id of a window, and the id that it would have without a name. */
 export function idPairOf(window: CalendarLimit): IdPair {
   const { id, algorithm, limit, period, unit } = window;
