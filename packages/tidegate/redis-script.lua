@@ -3327,7 +3327,7 @@ if nextKey or list and list[commandAt] then
           local metadata = key.metadata
           local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
           if not asksForUnits or metadata.choice == key.policy.choice then return end
-          if math.max(F[106](key), metadata.blockedUntil, metadata.inactiveUntil) > now then F[168](key) end -- KeyState.unusedFrom, Metadata.storeChoice
+          if math.max(F[106](key), metadata.blockedUntil) > now then F[168](key) end -- KeyState.unusedFrom, Metadata.storeChoice
         end
       else
         F[108] = function(count) -- Numbers.formatOf
@@ -5048,5 +5048,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 774c6f01102702904cc84f564b7f57dcd73aa579 and "user_script:12", see line 12.
+-- If an error of Redis names the script f6fdf37ebac2c028786a0c12bea39119df978df4 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -157,6 +157,30 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
       const expected = { plan: "small", limits: [{ used: 65, limit: 20 }] };
       assert.partialDeepStrictEqual(await limiter.usage(request), expected);
     });
+
+    test(`usage keeps the plan after a ${name} is denied under limits without a count`, async () => {
+      const plans = {
+        yearly: quota(12_000, "year"),
+        bucket: [tokenBucket({ capacity: 5, refill: "5/s" })],
+      };
+      const { limiter, request } = limiterOf(quota(10, "month"), { plans });
+      await take(limiter, { ...request, plan: "yearly", cost: 900 });
+
+      assert.equal((await take(limiter, { ...request, plan: "bucket", cost: 6 })).allowed, false);
+
+      const expected = { plan: "yearly", limits: [{ used: 900, limit: 12_000 }] };
+      assert.partialDeepStrictEqual(await limiter.usage(request), expected);
+    });
+
+    test(`usage shows the plan of a blocked key's ${name}, although it has no count`, async () => {
+      const { limiter, request } = limiterOf(monthly(10), { plans: { pro: monthly(100) } });
+      await limiter.block(request, "1h");
+
+      assert.equal((await take(limiter, { ...request, plan: "pro" })).allowed, false);
+
+      const expected = { plan: "pro", blocked: true, limits: [{ used: 0, limit: 100 }] };
+      assert.partialDeepStrictEqual(await limiter.usage(request), expected);
+    });
   }
 
   test("usage needs only the key to show a request's own limits with their grant", async () => {
@@ -185,6 +209,18 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
       { limit: 1_000 },
       { limit: 12_500 },
     ]);
+  });
+
+  test("usage under a named plan shows the recorded grants, although that plan has no count", async () => {
+    const plans = { yearly: quota(12_000, "year", "quota") };
+    const { limiter, request } = limiterOf(quota(1_000, "month", "quota"), { plans });
+    const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
+    await limiter.check({ ...request, grants });
+
+    const yearly = { ...request, plan: "yearly" };
+    const usage = await limiter.usage(yearly);
+
+    assert.partialDeepStrictEqual(usage.limits, [{ limit: 12_500, granted: 500 }]);
   });
 
   test("usage shows that a grant after a trial leaves nothing", async () => {

@@ -50,7 +50,8 @@ export async function readKey(list: PartList): Promise<KeyReading> {
  * Reads the key under the first choice that one of these counters remembers, if any.
  *
  * Stores delete an expired counter, and its choice, at different moments. So that they all give the same answer, we
- * ignore the choice of a counter that has nothing left to show.
+ * ignore the choice of a counter that has nothing left to show. If the caller names the plan, only grants are added,
+ * and those end by themselves.
  */
 async function readUnderRememberedChoice(
   requested: PartList,
@@ -66,7 +67,8 @@ async function readUnderRememberedChoice(
     // The count may show under either limits. After an upgrade, only that under the policy's own may be left.
     const hasCountToShow =
       hasAnyCount(candidate) || (underChoice !== undefined && hasAnyCount(underChoice));
-    if (hasCountToShow) return { list, counters };
+    if (hasCountToShow || candidate.isBlocked || hasChoice(requested.firstRequest.request))
+      return { list, counters };
   }
   return undefined;
 }

@@ -145,12 +145,17 @@ export class KeyTable {
 
   /** Brings the key's state to the present. Returns the microseconds until it expires, and is like a new key again. */
   resetAfter(slot: number, now: number): number {
+    const countsUs = this.#countsResetAfter(slot, now);
+    const { blockedUntil, inactiveUntil } = this.#metadataAt(slot);
+    return Math.max(countsUs, blockedUntil - now, inactiveUntil - now);
+  }
+
+  /** Like resetAfter(), but only for the counts of the key's present limits. */
+  #countsResetAfter(slot: number, now: number): number {
     const limits = this.limitsOf(slot);
     const state = this.stateOf(slot, now);
     peek(limits, state, 0);
-
-    const { blockedUntil, inactiveUntil } = this.#metadataAt(slot);
-    return Math.max(longestReset(limits, state), blockedUntil - now, inactiveUntil - now);
+    return longestReset(limits, state);
   }
 
   // Adding and removing keys
@@ -310,10 +315,16 @@ export class KeyTable {
     }
   }
 
-  /** Like setChoice(), after a denial. An unused key gets no record, because a store need not keep such a key. */
+  /**
+   * Like setChoice(), after a denial, if the key is blocked or has a count under the denied limits. Readers ignore any
+   * other record, so it would only erase the plan in which the key has its counts.
+   */
   setDeniedChoice(slot: number, choice: string, now: number): void {
-    const isNew = choice !== this.#metadataAt(slot).choice;
-    if (isNew && this.resetAfter(slot, now) > 0) this.setChoice(slot, choice);
+    const metadata = this.#metadataAt(slot);
+    if (choice === metadata.choice) return;
+
+    const isBlocked = metadata.blockedUntil > now;
+    if (isBlocked || this.#countsResetAfter(slot, now) > 0) this.setChoice(slot, choice);
   }
 
   /** Call it with the units that a key has taken, or below 0 with those that it has given back. */

@@ -120,8 +120,9 @@ function KeyState.unusedFrom(key)
   return latest
 end
 
--- Remembers the plan and the grants of a denied request, which is often the first one on a smaller plan. An unused key
--- gets no record, because a store need not keep such a key.
+-- Remembers the plan and the grants of a denied request, which is often the first one on a smaller plan. The key must
+-- be blocked, or have a count under the denied limits. Readers ignore any other record, so it would only erase the plan
+-- in which the key has its counts.
 function KeyState.recordDenied(key, cost, permit)
   local metadata = key.metadata
   local asksForUnits = cost > 0 and (permit or key.policy.hasCounts)
@@ -129,7 +130,7 @@ function KeyState.recordDenied(key, cost, permit)
     return
   end
 
-  if math.max(KeyState.unusedFrom(key), metadata.blockedUntil, metadata.inactiveUntil) > Call.now then
+  if math.max(KeyState.unusedFrom(key), metadata.blockedUntil) > Call.now then
     Metadata.storeChoice(key)
   end
 end
