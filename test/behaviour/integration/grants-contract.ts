@@ -223,6 +223,28 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     assert.partialDeepStrictEqual(usage.limits, [{ limit: 12_500, granted: 500 }]);
   });
 
+  test("usage does not show a cancelled grant from the record of another unit", async () => {
+    const tokens = calendarWindow({ name: "tokens", limit: 9_000, per: "month", unit: "tokens" });
+    const { limiter, request } = limiterOf([...monthly(1_000), tokens]);
+    const grants = [limiter.prepareGrant(request, { id: "a", units: 500, limit: "month" })];
+    const read = async () => (await limiter.usage(request)).limits[0];
+
+    await limiter.check({ ...request, grants, cost: { tokens: 5 } });
+    assert.partialDeepStrictEqual(await read(), { used: 1, limit: 1_500 });
+
+    await limiter.check({ ...request, cost: { tokens: 0 } });
+    assert.partialDeepStrictEqual(await read(), { used: 2, limit: 1_000 });
+  });
+
+  test("usage shows a recorded grant on a limit of 0", async () => {
+    const { limiter, request } = limiterOf(monthly(0));
+    const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
+
+    await limiter.check({ ...request, grants, cost: 7 });
+
+    assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [{ used: 7, limit: 500 }]);
+  });
+
   test("usage shows that a grant after a trial leaves nothing", async () => {
     const { limiter, policy, request } = limiterOf(monthly(5_000));
     await limiter.check({ ...request, cost: 3_000 });

@@ -4,6 +4,7 @@
 // counter remembers the "choice" of its last check: the plan or limits of that request, and its grants. We fill in what
 // the caller has left out from that record, and read the key again.
 
+import type { LimitChoice } from "../../policy/request.ts";
 import { readChosenGrants, readChosenLimits } from "../../policy/stored-choice.ts";
 import type { CallPart, PartUsage } from "../../ports/store.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
@@ -22,43 +23,47 @@ interface KeyReading {
   readonly counters: readonly CounterReading[];
 }
 
+/** @param list the counters of a single request. */
+export async function readKey(list: PartList): Promise<KeyReading> {
+  return addRememberedGrants(await readUnderLastLimits(list));
+}
+
 /**
  * For example, a policy counts requests, and its plan "pro" counts only tokens. A key of that plan takes three reads:
  *
  * 1. Its requests, which are unused and remember nothing.
  * 2. The other units of the policy. Its tokens remember "pro".
  * 3. The limits of "pro", which are the result.
- *
- * @param list the counters of a single request.
  */
-export async function readKey(list: PartList): Promise<KeyReading> {
+async function readUnderLastLimits(list: PartList): Promise<KeyReading> {
   const resolved = list.firstRequest;
   const counters = await readCounters(resolved.parts);
-  const { request } = resolved;
-  if (hasChoice(request) && request.grants !== undefined) return { list, counters };
+  if (hasChoice(resolved.request)) return { list, counters };
 
-  const remembered = await readUnderRememberedChoice(list, counters);
+  const remembered = await readUnderRememberedLimits(list, counters);
   if (remembered !== undefined) return remembered;
-  if (hasChoice(request) || counters.some(isInUse)) return { list, counters };
+  if (counters.some(isInUse)) return { list, counters };
 
   // The key seems unused. But its plan may count only in units that the policy's own limits lack.
   const ofOtherUnits = await readCounters(list.listOtherUnits(resolved));
-  return (await readUnderRememberedChoice(list, ofOtherUnits)) ?? { list, counters };
+  return (await readUnderRememberedLimits(list, ofOtherUnits)) ?? { list, counters };
 }
 
 /**
- * Reads the key under the first choice that one of these counters remembers, if any.
+ * Reads the key under the first plan or limits that one of these counters remembers, if any.
  *
  * Stores delete an expired counter, and its choice, at different moments. So that they all give the same answer, we
- * ignore the choice of a counter that has nothing left to show. If the caller names the plan, only grants are added,
- * and those end by themselves.
+ * ignore the choice of a counter that has nothing left to show: no count and no block.
  */
-async function readUnderRememberedChoice(
+async function readUnderRememberedLimits(
   requested: PartList,
   candidates: readonly CounterReading[],
 ): Promise<KeyReading | undefined> {
   for (const candidate of candidates) {
-    const list = withChoice(requested, candidate.chosen);
+    const list = withFields(requested, () => {
+      const chosen = readChosenLimits(candidate.chosen);
+      return hasChoice(chosen) ? chosen : undefined;
+    });
     if (list === undefined) continue;
 
     const counters = await readCounters(list.parts);
@@ -67,27 +72,54 @@ async function readUnderRememberedChoice(
     // The count may show under either limits. After an upgrade, only that under the policy's own may be left.
     const hasCountToShow =
       hasAnyCount(candidate) || (underChoice !== undefined && hasAnyCount(underChoice));
-    if (hasCountToShow || candidate.isBlocked || hasChoice(requested.firstRequest.request))
-      return { list, counters };
+    if (hasCountToShow || candidate.isBlocked) return { list, counters };
   }
   return undefined;
 }
 
-/** Returns the request with the fields that it lacks and a record has. Undefined if there are no such fields. */
-function withChoice({ context, firstRequest }: PartList, choice: string): PartList | undefined {
-  if (choice === "") return undefined;
-
+/** Reads the key again with the grants of its last check, unless the caller has passed `grants`. */
+async function addRememberedGrants(reading: KeyReading): Promise<KeyReading> {
+  const { context, firstRequest } = reading.list;
   const { request, entry, key } = firstRequest;
-  const owner = { policy: entry.name, key };
-  try {
-    const addedLimits = hasChoice(request) ? {} : readChosenLimits(choice);
-    const addedGrants = request.grants
-      ? []
-      : readChosenGrants(choice, owner, context.entries.clock.now());
-    if (!hasChoice(addedLimits) && addedGrants.length === 0) return undefined;
+  if (request.grants !== undefined) return reading;
 
-    const grants = request.grants ?? addedGrants;
-    return createParts(context, { ...request, ...addedLimits, grants }, { withFixed: true });
+  const list = withFields(reading.list, () => {
+    const owner = { policy: entry.name, key };
+    const grants = readChosenGrants(
+      findRecordOfGrants(reading),
+      owner,
+      context.entries.clock.now(),
+    );
+    return grants.length > 0 ? { grants } : undefined;
+  });
+  return list === undefined ? reading : { list, counters: await readCounters(list.parts) };
+}
+
+/**
+ * A check leaves all its grants in each counter that it charges, so the others may still have a cancelled one. That is
+ * why the first counter with a count decides, even if its record is empty.
+ */
+function findRecordOfGrants({ list, counters }: KeyReading): string {
+  const counted = counters.find(hasAnyCount);
+  if (counted !== undefined) return counted.chosen;
+
+  // Grants outlast a change to a plan in which the key has no count yet.
+  const hasPlan = hasChoice(list.firstRequest.request);
+  const recorded = counters.find(
+    ({ chosen, isBlocked }) => chosen !== "" && (hasPlan || isBlocked),
+  );
+  return recorded?.chosen ?? "";
+}
+
+/** Returns the same request with fields from a record. Undefined if there are none, or if they are not valid. */
+function withFields(
+  { context, firstRequest }: PartList,
+  readFields: () => LimitChoice | undefined,
+): PartList | undefined {
+  try {
+    const fields = readFields();
+    if (fields === undefined) return undefined;
+    return createParts(context, { ...firstRequest.request, ...fields }, { withFixed: true });
   } catch {
     // The plan has been removed, the limits no longer fit the policy, or the record is damaged.
     return undefined;

@@ -13,7 +13,7 @@ import { contextOf } from "../call-context.ts";
 import { describePolicy } from "../requests/describe-policy.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import type { PolicyEntry } from "../requests/policy-entry.ts";
-import type { Target } from "../requests/target.ts";
+import { hasChoice, type Target } from "../requests/target.ts";
 import { type CounterReading, hasAnyCount, readKey } from "./read-key.ts";
 
 /** @param requested the counters of a single request. */
@@ -55,7 +55,7 @@ export async function readKeyRecord(limiter: Limiter, request: KeyRequest): Prom
   return {
     choice: { plan, limits, grants },
     isKnown:
-      list !== requested ||
+      (hasChoice({ plan, limits }) && !hasChoice(request)) ||
       counters.some((counter) => splitChoice(counter.chosen)[0] === "" && hasAnyCount(counter)),
     limits: withGranted(usages, list.firstRequest.target.limits),
   };
