@@ -2,7 +2,7 @@
 // string, the `choice` of a Policy:
 //
 //   the plan, or the request's own limits as JSON, or ""     then, if the request has carried grants:
-//   a line feed, and their sums as JSON                      [["month",500,1772323200000,[["month","/month"]]]]
+//   a line feed, and their sums as JSON          [["month",500,1769904000000,1772323200000,[["month","/month"]]]]
 //
 // It has sums instead of the grants themselves, because each check sends it, and equal records share their memory.
 
@@ -12,9 +12,16 @@ import { type LimitChoice, MAX_ID_LENGTH } from "./request.ts";
 
 /**
  * Units that raise one calendar window until one time. As in a grant, `ids` lists all windows with the same unit, so
- * that the right one can be found in another plan.
+ * that the right one can be found in another plan. `startMs` is the start of the window's period. It stands in for the
+ * times of the purchases, so that a plan with shorter periods does not show the units anew in each of them.
  */
-export type GrantSum = [limit: string, units: number, endMs: number, ids: readonly IdPair[]];
+export type GrantSum = [
+  limit: string,
+  units: number,
+  startMs: number,
+  endMs: number,
+  ids: readonly IdPair[],
+];
 
 /** Neither the name of a plan nor a list of limits can contain it. */
 const SEPARATOR = "\n";
@@ -46,12 +53,11 @@ export function readChosenLimits(choice: string): LimitChoice {
 export function readChosenGrants(
   choice: string,
   { policy, key }: Pick<Grant, "policy" | "key">,
-  nowUs: number,
 ): Grant[] {
   const [, json] = splitChoice(choice);
   const sums: GrantSum[] = json === "" ? [] : JSON.parse(json);
 
-  return sums.map(([limit, units, endMs, ids], index) => {
+  return sums.map(([limit, units, startMs, endMs, ids], index) => {
     const window = readIdPair(ids.find(([id]) => id === limit)!);
     const end = new Date(endMs).toISOString();
     return {
@@ -60,7 +66,7 @@ export function readChosenGrants(
       policy,
       key,
       units,
-      at: new Date(nowUs / 1_000).toISOString(),
+      at: new Date(startMs).toISOString(),
       periodEnd: end,
       limit,
       ids,

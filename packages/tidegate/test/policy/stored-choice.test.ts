@@ -15,6 +15,7 @@ function openInMarch() {
       api: {
         limits: [calendarWindow({ name: "quota", limit: 1_000, per: "month", keepPrevious: true })],
         plans: {
+          daily: [calendarWindow({ name: "quota", limit: 100, per: "day" })],
           monthly: [calendarWindow({ name: "quota", limit: 1_000, per: "month" })],
           yearly: [calendarWindow({ name: "quota", limit: 12_000, per: "year" })],
         },
@@ -62,6 +63,18 @@ test("a top-up of a yearly plan stays on record for the year", async () => {
   moveTo("2027-12-31");
 
   assert.equal((await limiter.usage(ADA)).limits[0]!.limit, 12_500);
+});
+
+test("a recorded top-up of the month does not show on a later day of a daily plan", async () => {
+  const { limiter, moveTo } = openInMarch();
+  const grants = [limiter.prepareGrant(ADA, { id: "a", units: 500 })];
+  moveTo("2027-03-15");
+  await limiter.check({ ...ADA, grants });
+
+  const daily = { ...ADA, plan: "daily" } as const;
+
+  assert.equal((await limiter.peek({ ...daily, grants })).limit, 100);
+  assert.equal((await limiter.usage(daily)).limits[0]!.limit, 100);
 });
 
 test("a recorded grant ends with its period, although the key has had no check since", async () => {

@@ -79,17 +79,12 @@ async function readUnderRememberedLimits(
 
 /** Reads the key again with the grants of its last check, unless the caller has passed `grants`. */
 async function addRememberedGrants(reading: KeyReading): Promise<KeyReading> {
-  const { context, firstRequest } = reading.list;
-  const { request, entry, key } = firstRequest;
+  const { request, entry, key } = reading.list.firstRequest;
   if (request.grants !== undefined) return reading;
 
   const list = withFields(reading.list, () => {
     const owner = { policy: entry.name, key };
-    const grants = readChosenGrants(
-      findRecordOfGrants(reading),
-      owner,
-      context.entries.clock.now(),
-    );
+    const grants = readChosenGrants(findRecordOfGrants(reading), owner);
     return grants.length > 0 ? { grants } : undefined;
   });
   return list === undefined ? reading : { list, counters: await readCounters(list.parts) };

@@ -4,6 +4,7 @@
 // only raises the number of a calendar window. That happens last, after the plan and the override have chosen the
 // limits, so a grant survives a change of either.
 
+import { WINDOW_START } from "../../algorithms/calendar-window/calendar.ts";
 import { MAX_UNITS } from "../../options/options.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import { LargeMap } from "../../platform/large-map.ts";
@@ -106,11 +107,12 @@ function encodeSums(limitSet: LimitSet, grants: readonly GrantEntry[], nowUs: nu
     const window = limitSet.limits[findRaised(limitSet, grant, nowUs)];
     if (window?.algorithm !== "calendar-window") continue;
 
+    const startMs = window.calendar.boundariesAround(nowUs)[WINDOW_START]! / 1_000;
     const endMs = findRaisedUntil(window, grant, nowUs) / 1_000;
     const sum = getOrCreate(
       sums,
       `${window.id} ${endMs}`,
-      (): GrantSum => [window.id, 0, endMs, listIdPairs(limitSet, window)],
+      (): GrantSum => [window.id, 0, startMs, endMs, listIdPairs(limitSet, window)],
     );
     sum[1] = Math.min(sum[1] + grant.units, MAX_UNITS);
   }
