@@ -85,7 +85,9 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
   ])
     test(`a grant follows an upgrade to a plan with ${change}`, async () => {
       const { limiter, request } = limiterOf(free, { plans: { pro } });
-      const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
+      // On a store's real clock, only a grant of the month's first day shows that it outlasts midnight.
+      const at = (await limiter.usage({ ...request, plan: "pro" })).limits[0]!.periodStart;
+      const grants = [limiter.prepareGrant(request, { id: "a", units: 500, at })];
       const upgraded = { ...request, plan: "pro", grants };
 
       assert.equal((await limiter.check({ ...upgraded, cost: 50_000 + 500 })).allowed, true);
@@ -155,6 +157,30 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
       const expected = { plan: "small", limits: [{ used: 65, limit: 20 }] };
       assert.partialDeepStrictEqual(await limiter.usage(request), expected);
     });
+
+    test(`usage keeps the plan after a ${name} is denied under limits without a count`, async () => {
+      const plans = {
+        yearly: quota(12_000, "year"),
+        bucket: [tokenBucket({ capacity: 5, refill: "5/s" })],
+      };
+      const { limiter, request } = limiterOf(quota(10, "month"), { plans });
+      await take(limiter, { ...request, plan: "yearly", cost: 900 });
+
+      assert.equal((await take(limiter, { ...request, plan: "bucket", cost: 6 })).allowed, false);
+
+      const expected = { plan: "yearly", limits: [{ used: 900, limit: 12_000 }] };
+      assert.partialDeepStrictEqual(await limiter.usage(request), expected);
+    });
+
+    test(`usage shows the plan of a blocked key's ${name}, although it has no count`, async () => {
+      const { limiter, request } = limiterOf(monthly(10), { plans: { pro: monthly(100) } });
+      await limiter.block(request, "1h");
+
+      assert.equal((await take(limiter, { ...request, plan: "pro" })).allowed, false);
+
+      const expected = { plan: "pro", blocked: true, limits: [{ used: 0, limit: 100 }] };
+      assert.partialDeepStrictEqual(await limiter.usage(request), expected);
+    });
   }
 
   test("usage needs only the key to show a request's own limits with their grant", async () => {
@@ -166,6 +192,57 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
 
     const { limits } = await limiter.usage(request);
     assert.partialDeepStrictEqual(limits, [{ used: 72, limit: 75, granted: 5 }]);
+  });
+
+  test("a recorded grant does not raise another window under a plan that lacks its own", async () => {
+    const small = quota(100, "day", "day");
+    const large = [...quota(1_000, "day", "day"), ...monthly(12_000)];
+    const { limiter, request } = limiterOf(small, { plans: { small, large } });
+    const onLarge = { ...request, plan: "large" };
+    const grants = [limiter.prepareGrant(onLarge, { id: "a", units: 500, limit: "month" })];
+
+    await limiter.check({ ...onLarge, grants });
+
+    const { limits } = await limiter.usage({ ...request, plan: "small" });
+    assert.partialDeepStrictEqual(limits, [{ used: 1, limit: 100 }]);
+    assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
+      { limit: 1_000 },
+      { limit: 12_500 },
+    ]);
+  });
+
+  test("usage under a named plan shows the recorded grants, although that plan has no count", async () => {
+    const plans = { yearly: quota(12_000, "year", "quota") };
+    const { limiter, request } = limiterOf(quota(1_000, "month", "quota"), { plans });
+    const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
+    await limiter.check({ ...request, grants });
+
+    const yearly = { ...request, plan: "yearly" };
+    const usage = await limiter.usage(yearly);
+
+    assert.partialDeepStrictEqual(usage.limits, [{ limit: 12_500, granted: 500 }]);
+  });
+
+  test("usage does not show a cancelled grant from the record of another unit", async () => {
+    const tokens = calendarWindow({ name: "tokens", limit: 9_000, per: "month", unit: "tokens" });
+    const { limiter, request } = limiterOf([...monthly(1_000), tokens]);
+    const grants = [limiter.prepareGrant(request, { id: "a", units: 500, limit: "month" })];
+    const read = async () => (await limiter.usage(request)).limits[0];
+
+    await limiter.check({ ...request, grants, cost: { tokens: 5 } });
+    assert.partialDeepStrictEqual(await read(), { used: 1, limit: 1_500 });
+
+    await limiter.check({ ...request, cost: { tokens: 0 } });
+    assert.partialDeepStrictEqual(await read(), { used: 2, limit: 1_000 });
+  });
+
+  test("usage shows a recorded grant on a limit of 0", async () => {
+    const { limiter, request } = limiterOf(monthly(0));
+    const grants = [limiter.prepareGrant(request, { id: "a", units: 500 })];
+
+    await limiter.check({ ...request, grants, cost: 7 });
+
+    assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [{ used: 7, limit: 500 }]);
   });
 
   test("usage shows that a grant after a trial leaves nothing", async () => {

@@ -2,16 +2,26 @@
 // string, the `choice` of a Policy:
 //
 //   the plan, or the request's own limits as JSON, or ""     then, if the request has carried grants:
-//   a line feed, and their sums as JSON                      [["month","/month",500,1772323200000]]
+//   a line feed, and their sums as JSON          [["month",500,1769904000000,1772323200000,[["month","/month"]]]]
 //
 // It has sums instead of the grants themselves, because each check sends it, and equal records share their memory.
 
-import { readIdPair } from "../algorithms/same-limit.ts";
+import { type IdPair, readIdPair } from "../algorithms/same-limit.ts";
 import type { Grant } from "./grants/grant-options.ts";
 import { type LimitChoice, MAX_ID_LENGTH } from "./request.ts";
 
-/** Units that raise one calendar window until one time. The window has its id, and the id without its name. */
-export type GrantSum = [id: string, unnamedId: string, units: number, endMs: number];
+/**
+ * Units that raise one calendar window until one time. As in a grant, `ids` lists all windows with the same unit, so
+ * that the right one can be found in another plan. `startMs` is the start of the window's period. It stands in for the
+ * times of the purchases, so that a plan with shorter periods does not show the units anew in each of them.
+ */
+export type GrantSum = [
+  limit: string,
+  units: number,
+  startMs: number,
+  endMs: number,
+  ids: readonly IdPair[],
+];
 
 /** Neither the name of a plan nor a list of limits can contain it. */
 const SEPARATOR = "\n";
@@ -43,12 +53,12 @@ export function readChosenLimits(choice: string): LimitChoice {
 export function readChosenGrants(
   choice: string,
   { policy, key }: Pick<Grant, "policy" | "key">,
-  nowUs: number,
 ): Grant[] {
   const [, json] = splitChoice(choice);
   const sums: GrantSum[] = json === "" ? [] : JSON.parse(json);
 
-  return sums.map(([limit, unnamedId, units, endMs], index) => {
+  return sums.map(([limit, units, startMs, endMs, ids], index) => {
+    const window = readIdPair(ids.find(([id]) => id === limit)!);
     const end = new Date(endMs).toISOString();
     return {
       // An operator's grant with the same id would replace this one, but such an id cannot be so long.
@@ -56,11 +66,11 @@ export function readChosenGrants(
       policy,
       key,
       units,
-      at: new Date(nowUs / 1_000).toISOString(),
+      at: new Date(startMs).toISOString(),
       periodEnd: end,
       limit,
-      ids: [[limit, unnamedId]],
-      period: { per: readIdPair([limit, unnamedId]).period, end },
+      ids,
+      period: { per: window.period, end },
     };
   });
 }

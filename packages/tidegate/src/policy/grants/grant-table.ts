@@ -4,6 +4,7 @@
 // only raises the number of a calendar window. That happens last, after the plan and the override have chosen the
 // limits, so a grant survives a change of either.
 
+import { WINDOW_START } from "../../algorithms/calendar-window/calendar.ts";
 import { MAX_UNITS } from "../../options/options.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import { LargeMap } from "../../platform/large-map.ts";
@@ -15,7 +16,7 @@ import {
   findRaisedUntil,
   type Grant,
   type GrantEntry,
-  idPairOf,
+  listIdPairs,
   toEntry,
 } from "./granted-window.ts";
 import { RaisedLimits } from "./raised-limits.ts";
@@ -106,13 +107,14 @@ function encodeSums(limitSet: LimitSet, grants: readonly GrantEntry[], nowUs: nu
     const window = limitSet.limits[findRaised(limitSet, grant, nowUs)];
     if (window?.algorithm !== "calendar-window") continue;
 
+    const startMs = window.calendar.boundariesAround(nowUs)[WINDOW_START]! / 1_000;
     const endMs = findRaisedUntil(window, grant, nowUs) / 1_000;
     const sum = getOrCreate(
       sums,
       `${window.id} ${endMs}`,
-      (): GrantSum => [...idPairOf(window), 0, endMs],
+      (): GrantSum => [window.id, 0, startMs, endMs, listIdPairs(limitSet, window)],
     );
-    sum[2] = Math.min(sum[2] + grant.units, MAX_UNITS);
+    sum[1] = Math.min(sum[1] + grant.units, MAX_UNITS);
   }
   return sums.size === 0 ? "" : JSON.stringify([...sums.values()].sort());
 }
