@@ -67,11 +67,16 @@ async function useExpress() {
   return url;
 }
 
-/** useLimiter() has used up the key, so the call is denied before it is sent. */
+/** The budget is used up, so the call is denied before it is sent. */
 async function useModelFetch(url) {
-  const limitedFetch = limitModelFetch({ limiter, budgets: request });
+  const limits = [fixedWindow({ limit: 100_000, window: "30d", unit: "tokens" })];
+  const tokens = createLimiter({ policies: { api: { limits } } });
+  await tokens.check({ ...request, cost: { tokens: 100_000 } });
+
+  const limitedFetch = limitModelFetch({ limiter: tokens, budgets: request });
   const denied = await limitedFetch(`${url}v1/responses`, { method: "POST", body: "{}" });
   assert.equal((await denied.json()).error.type, "rate_limit_error");
+  await tokens.close();
 }
 
 async function useLogin() {
