@@ -140,6 +140,21 @@ describe("a block", () => {
     assert.equal(await node.limitOf("a"), 20);
   });
 
+  for (const confirmation of ["with", "without"]) {
+    test(`in a batch ${confirmation} a revision applies if the file's block was lifted`, async (context) => {
+      const set = [{ key: "a", blocked: true }];
+      const node = await startWithKey(context, { overrides: set });
+      assert.partialDeepStrictEqual(await node.batch({ set }), { changed: 0, conflicts: [] });
+      const { revision } = await node.set({ limits: bucket(20) });
+      assert.equal(await node.limitOf("a"), 20);
+
+      const result = await node.batch(confirmation === "with" ? { set, revision } : { set });
+
+      assert.partialDeepStrictEqual(result, { changed: 1, conflicts: [] });
+      assert.equal(await node.limitOf("a"), 0);
+    });
+  }
+
   test("stays through a batch, even one with a revision", async (context) => {
     const node = await startWithKey(context);
     const sync = (capacity: number, revision?: number) =>

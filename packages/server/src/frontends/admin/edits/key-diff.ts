@@ -51,7 +51,8 @@ export function diffLimitsOrBlock(
 ): KeyDiff {
   const hasEnded = untilOf(value) <= nowMs;
   const rivals = overrides.filter(({ after }) => isBlock(after) === isBlock(value));
-  const current = rivals.length > 0 ? rivals.map(({ after }) => after) : [fileEntry];
+  const inFile = isFileBlockLifted(overrides, fileEntry, nowMs) ? null : fileEntry;
+  const current = rivals.length > 0 ? rivals.map(({ after }) => after) : [inFile];
   const isSet = current.some((definition) => isDeepStrictEqual(definition, value));
   if (hasEnded ? rivals.length === 0 : isSet) return { writes: [] };
 
@@ -60,7 +61,7 @@ export function diffLimitsOrBlock(
     const visible = rivals.filter((layer) => !isHiddenByFileBlock(layer, fileEntry, nowMs));
     const [first] = visible;
     const isFileProtected =
-      fileEntry !== null && !isPlanOnly(fileEntry) && (!isBlock(value) || isBlock(fileEntry));
+      inFile !== null && !isPlanOnly(inFile) && (!isBlock(value) || isBlock(inFile));
     if (first === undefined && isFileProtected) return needsReview(describeSource(source));
     if (first !== undefined && own.length === 0) return needsReview(describeChange(first));
   }
@@ -77,6 +78,17 @@ function needsReview(origin: string): KeyDiff {
 
 function remove({ kind, slot }: Change): LayerWrite {
   return { kind, slot, value: null };
+}
+
+/** Whether the file has a block that does not apply, because the key was given limits since. */
+function isFileBlockLifted(
+  overrides: readonly Change[],
+  fileEntry: OverrideDefinition | null,
+  nowMs: number,
+): boolean {
+  const lifts = (layer: Change) =>
+    !isBlock(layer.after) && !isHiddenByFileBlock(layer, fileEntry, nowMs);
+  return isBlock(fileEntry) && overrides.some(lifts);
 }
 
 /** A block that was written to the file after a change wins over that change. */
