@@ -4,7 +4,8 @@
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { describe, type TestContext, test } from "vitest";
-import { onPlan, start } from "./many-support.ts";
+import { createConfiguration } from "../../../src/configuration.ts";
+import { api, onPlan, start } from "./many-support.ts";
 import { bucket } from "./support.ts";
 
 /** Its `set` changes the key "a" and confirms no revision, so it fails if it would replace a change. */
@@ -127,6 +128,18 @@ describe("a block", () => {
       await eventually(async () => assert.deepEqual(await limits(), [9, 5, 20, 1, 5]));
     });
   }
+
+  test("of a pattern keeps its reach if the file gets the same block", async (context) => {
+    const node = await startWithKey(context);
+    const block = { key: "org7:*", blocked: true };
+    await node.override({ key: "org7:a", plan: "pro" });
+    await node.override(block);
+
+    const policies = { api: { ...api, overrides: [block, ...onPlan("team", ["a"])] } };
+    await node.service.reload({ configuration: await createConfiguration({ policies }) });
+
+    assert.deepEqual(await Promise.all(["a", "org7:a", "org7:b"].map(node.limitOf)), [9, 0, 0]);
+  });
 
   test("stays if the key gets limits, which apply after the unblock", async (context) => {
     const node = await startWithKey(context);

@@ -12,7 +12,7 @@ export interface OverrideLayer {
   readonly override: OverrideOptions;
   /** The operator's change. The library only hands it back. */
   readonly change: unknown;
-  /** Whether a written block of the same key wins over this exception. */
+  /** Whether a written block of the same key wins over this exception, unless that is a block too. */
   readonly yieldsToBlock: boolean;
   /** For the block of a pattern or range: the more specific overrides over which it wins. */
   readonly outranks: "all" | "written" | undefined;
@@ -54,9 +54,10 @@ function resolve(
   layers: readonly OverrideLayer[],
   fits: FitsPolicy,
 ): Outcome | undefined {
-  const exceptions = layers.filter(
-    ({ override, yieldsToBlock }) => !isPlanOnly(override) && !(yieldsToBlock && written?.blocked),
-  );
+  // A block never yields, because that of a pattern can reach more keys than the written one.
+  const yields = ({ override, yieldsToBlock }: OverrideLayer) =>
+    yieldsToBlock && written?.blocked && !override.blocked;
+  const exceptions = layers.filter((layer) => !isPlanOnly(layer.override) && !yields(layer));
   const exception = mergeExceptions(exceptions, fits);
   const combine = (plan?: OverrideLayer): Outcome | undefined => {
     const override = combineOverrides(written, plan?.override, exception);
