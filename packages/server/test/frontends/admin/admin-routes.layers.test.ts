@@ -195,3 +195,40 @@ test("a batch updates its own limits below another author's raise, and replaces 
   assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [50, 5]);
   await node.expectAfter(61_000, 30);
 });
+
+describe("an item of a batch with an end", () => {
+  const inMs = ({ timers }: Awaited<ReturnType<typeof start>>, ms: number) =>
+    new Date(Date.parse(timers.timestamp()) + ms).toISOString();
+
+  for (const [name, standing, temporary, limits] of [
+    ["a raise over a raise", { limits: bucket(20) }, { limits: bucket(50) }, [50, 20]],
+    ["a plan over a plan", { plan: "pro" }, { plan: "team" }, [9, 5]],
+    ["a plan below a raise", { limits: bucket(20) }, { plan: "team" }, [20, 20]],
+  ] as const) {
+    test(`keeps the standing layer, and can be repeated: ${name}`, async (context) => {
+      const node = await startWithKey(context);
+      await node.batch({ set: [{ key: "a", ...standing }] });
+      const set = [{ key: "a", ...temporary, until: inMs(node, 60_000) }];
+
+      assert.partialDeepStrictEqual(await node.batch({ set }), { changed: 1, conflicts: [] });
+      assert.equal((await node.batch({ set })).changed, 0);
+
+      assert.equal(await node.limitOf("a"), limits[0]);
+      await node.expectAfter(61_000, limits[1]);
+    });
+  }
+
+  for (const [name, fields] of [
+    ["limits", { limits: bucket(20) }],
+    ["plan", { plan: "pro" }],
+  ] as const) {
+    test(`gives the standing layer that end if it has the same ${name}`, async (context) => {
+      const node = await startWithKey(context);
+      await node.batch({ set: [{ key: "a", ...fields }] });
+
+      await node.batch({ set: [{ key: "a", ...fields, until: inMs(node, 60_000) }] });
+
+      await node.expectAfter(61_000, 1);
+    });
+  }
+});

@@ -40,8 +40,9 @@ interface LayerWrite extends Pick<Change, "kind" | "slot"> {
 }
 
 /**
- * Limits replace those of the same author. They replace or cover those of another author, or of the file, only if the
- * request has a revision. A block touches only another block. A value that has ended removes what it would replace.
+ * Limits replace those of the same author, or cover them if those last longer. They do so with the limits of another
+ * author, or of the file, only if the request has a revision. A block touches only another block. A value that has
+ * ended removes these layers instead.
  */
 export function diffLimitsOrBlock(
   value: OverrideDefinition,
@@ -66,10 +67,17 @@ export function diffLimitsOrBlock(
     if (first !== undefined && own.length === 0) return needsReview(describeChange(first));
   }
 
-  if (hasEnded) return { writes: (own.length > 0 ? own : rivals).map(remove) };
-  const replaced = own.at(-1) ?? findReplacedLayer(rivals, value);
+  const replaceable = own.length > 0 ? own : rivals;
+  if (hasEnded) return { writes: replaceable.map(remove) };
+
+  const replaced = findReplacedLayer(replaceable, value);
+  const outlasted = own.filter((layer) => layer !== replaced && !outlasts(layer, value));
   const write = { kind: "override", slot: chooseSlot(overrides, replaced), value } as const;
-  return { writes: [...own.slice(0, -1).map(remove), write] };
+  return { writes: [...outlasted.map(remove), write] };
+}
+
+function outlasts({ after }: Change, value: OverrideDefinition): boolean {
+  return untilOf(after as OverrideDefinition) > untilOf(value);
 }
 
 function needsReview(origin: string): KeyDiff {
@@ -102,29 +110,35 @@ function isHiddenByFileBlock(
   );
 }
 
-/** Gives the key this plan and no other. A block, and limits from another author, stay on top of it. */
+/**
+ * Gives the key this plan. It replaces other plans and the author's own limits, unless they last longer. A block, and
+ * the limits that remain, stay on top of it.
+ */
 export function diffPlan(value: OverrideDefinition, layers: KeyLayers, by: Authorship): KeyDiff {
   const { plans, fileEntry } = layers;
-  const last = plans.at(-1);
-  const writes = [...removeOwnOverrides(layers, by), ...plans.slice(0, -1).map(remove)];
-  if (!isDeepStrictEqual(last?.after ?? fileEntry, value)) {
-    writes.push({ kind: "plan", slot: last?.slot, value });
-  }
+  const same = plans.find(({ after }) => isDeepStrictEqual(after, value));
+  const replaced = same ?? findReplacedLayer(plans, value);
+  const writes = [...findOwnLimits(layers, by), ...plans]
+    .filter((layer) => layer !== replaced && !outlasts(layer, value))
+    .map(remove);
+
+  const isSet = plans.length > 0 ? same !== undefined : isDeepStrictEqual(fileEntry, value);
+  if (!isSet) writes.push({ kind: "plan", slot: chooseSlot(plans, replaced), value });
   return { writes };
 }
 
 /** Removes the key's plans, and the limits that this author gave it. */
 export function diffRemoval(layers: KeyLayers, by: Authorship): KeyDiff {
   const { fileEntry, plans, source } = layers;
-  const writes = [...removeOwnOverrides(layers, by), ...plans.map(remove)];
+  const writes = [...findOwnLimits(layers, by), ...plans].map(remove);
 
   if (fileEntry === null) return { writes };
   return { writes, conflict: `${describeSource(source)}, and stays until you edit the ${source}` };
 }
 
-/** A key that gets a plan, or is removed, loses the limits that the batch's author gave it before. */
-function removeOwnOverrides({ overrides }: KeyLayers, by: Authorship): LayerWrite[] {
-  return overrides.filter((layer) => isReplaceableBy(layer, by)).map(remove);
+/** Returns the limits that the batch's author gave the key before. */
+function findOwnLimits({ overrides }: KeyLayers, by: Authorship): Change[] {
+  return overrides.filter((layer) => isReplaceableBy(layer, by));
 }
 
 /** Authors may replace their own overrides without a review, but never a block. */
