@@ -2,10 +2,9 @@
 // deleted. That is wrong for a change that the copy has never had, such as one from the other side of a partition. This
 // class tells the two cases apart. Times are those of changes, in ISO 8601.
 
-/** The part that survives a restart. */
+/** The part that survives a restart. The missing peers do not, because any other may have left meanwhile. */
 export interface SavedDelivery {
   readonly sharedAt: string;
-  readonly missingSince: readonly (readonly [peer: string, at: string])[];
 }
 
 /** Peers that have left for good are never met again, so the oldest entries give way. */
@@ -15,19 +14,26 @@ export class Delivery {
   /** The changes up to this time have reached at least one other node. */
   #sharedAt: string;
   /** For each peer that was missing while others were not: the time of the last change before it was lost. */
-  readonly #missingSince: Map<string, string>;
+  readonly #missingSince = new Map<string, string>();
 
-  constructor({ sharedAt, missingSince }: SavedDelivery = { sharedAt: "", missingSince: [] }) {
+  constructor({ sharedAt }: SavedDelivery = { sharedAt: "" }) {
     this.#sharedAt = sharedAt;
-    this.#missingSince = new Map(missingSince);
   }
 
-  /** Returns the time after which no change has reached a peer. */
-  lastFor(peer: string): string {
-    return this.#missingSince.get(peer) ?? this.#sharedAt;
+  get sharedAt(): string {
+    return this.#sharedAt;
   }
 
-  /** Returns the earliest result of lastFor(). */
+  isMissing(peer: string): boolean {
+    return this.#missingSince.has(peer);
+  }
+
+  /** Returns the time after which no change has reached any missing peer. */
+  lastForAny(): string {
+    return [...this.#missingSince.values()].sort().at(-1) ?? "";
+  }
+
+  /** Returns the time up to which the changes have reached every peer. */
   lastForAll(): string {
     return [this.#sharedAt, ...this.#missingSince.values()].sort()[0]!;
   }
@@ -52,6 +58,6 @@ export class Delivery {
   }
 
   toJSON(): SavedDelivery {
-    return { sharedAt: this.#sharedAt, missingSince: [...this.#missingSince] };
+    return { sharedAt: this.#sharedAt };
   }
 }

@@ -220,6 +220,46 @@ for (const cutOff of [0, 2]) {
   });
 }
 
+for (const [early, late, author] of [
+  [0, 1, 2],
+  [0, 2, 1],
+  [1, 0, 2],
+  [1, 2, 0],
+  [2, 0, 1],
+  [2, 1, 0],
+] as const) {
+  // With four peers, the last one is cut off together with `late`.
+  for (const count of [3, 4]) {
+    test(`an unblock survives overlapping outages of ${early} and ${late} among ${count} peers`, async () => {
+      const { replicas, network, exchange } = createPeers(Array(count).fill(["shared"]));
+      const settle = async () => {
+        for (let round = 0; round < 3; round += 1) await exchange();
+      };
+      await replicas[author]!.update(block("k"));
+      await exchange();
+
+      network.isolate(early);
+      await settle();
+      await replicas[author]!.update(block("r"));
+      await settle();
+
+      network.split([early, author]);
+      await settle();
+      await replicas[author]!.update(unblock("r"));
+      await overfill(replicas[author]!, "b");
+      await exchange();
+
+      // The peers that were away meet first.
+      network.isolate(author);
+      await settle();
+      network.heal();
+      await settle();
+
+      for (const { blocked } of replicas) assert.deepEqual([...blocked].sort(), ["b", "k"]);
+    });
+  }
+}
+
 async function applyStep(
   { replicas, network }: ReturnType<typeof createPeers>,
   { kind, node, keys }: Step,

@@ -31,6 +31,7 @@ const NEW_REDIS_WARNING =
 
 /** Where the last sync with a replica has ended. */
 interface Cursor {
+  readonly replica: LogReplica;
   readonly position: number;
   /** Our digest and that of the replica, after the last incremental read. */
   readonly digests: { readonly ours: number; readonly theirs: number };
@@ -72,7 +73,13 @@ export class ReplicaSync {
 
     const { position, compactedAt } = lastPage;
     if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
-    this.#cursors.set(replica.name, { position, digests, compactedAt, lastAt: log.lastAt });
+    this.#cursors.set(replica.name, {
+      replica,
+      position,
+      digests,
+      compactedAt,
+      lastAt: log.lastAt,
+    });
 
     const hasOtherHead = lastPage.secret !== log.secret || lastPage.compactedAt !== log.compactedAt;
     if (hasOtherHead) await replica.write({ head: log.head(), added: [], removed: [] });
@@ -135,15 +142,13 @@ export class ReplicaSync {
     isLackingThere: (change: Change) => boolean,
   ): Promise<void> {
     const { log, local, timers } = this.#context;
-    const deliveredAt = log.delivery.lastFor(peer.name);
     // A reset or an unblock has done its work, and would run again.
-    const missed = log.changes.filter(
-      (change) =>
-        change.at > deliveredAt &&
-        isLackingThere(change) &&
-        log.latest(change) === change &&
-        !isAction(change.kind),
-    );
+    const mayBeMissed = (change: Change) =>
+      isLackingThere(change) && log.latest(change) === change && !isAction(change.kind);
+    if (!log.changes.some(mayBeMissed)) return;
+
+    const leftAt = await this.#findLastToLeave(peer);
+    const missed = log.changes.filter((change) => change.at > leftAt && mayBeMissed(change));
     if (missed.length === 0) return;
 
     const at = toIso(toMs(compactedAt > log.compactedAt ? compactedAt : log.compactedAt) + 1);
@@ -152,6 +157,34 @@ export class ReplicaSync {
         mapSteps(missed, (change) => reissue(change, at)),
         timers,
       ),
+    );
+  }
+
+  /**
+   * Returns the time after which no change has left this node's side of a partition. An earlier change may have reached
+   * a returning peer through any other lost one, and have been removed there.
+   */
+  async #findLastToLeave(returning: LogReplica): Promise<string> {
+    const { delivery } = this.#context.log;
+    if (!delivery.isMissing(returning.name)) return delivery.sharedAt;
+
+    // This node may have been paused, and not have noticed a loss. So it asks the other peers now.
+    const others = [...this.#cursors.values()].filter(
+      ({ replica }) => !delivery.isMissing(replica.name),
+    );
+    const isOnOurSide = await Promise.all(others.map((cursor) => this.#isOnOurSide(cursor)));
+    if (!isOnOurSide.includes(true)) return delivery.sharedAt;
+
+    const lost = others.filter((_, index) => !isOnOurSide[index]);
+    return [delivery.lastForAny(), ...lost.map(({ lastAt }) => lastAt)].sort().at(-1)!;
+  }
+
+  /** Reads the new changes of a peer. Returns whether it answers, and has dropped no change that this node has. */
+  async #isOnOurSide({ replica, position }: Cursor): Promise<boolean> {
+    const { log } = this.#context;
+    const page = await pullAfter(this.#context, replica, position).catch(() => undefined);
+    return (
+      page !== undefined && (page.compactedAt <= log.compactedAt || page.digest === log.digest)
     );
   }
 

@@ -276,6 +276,6 @@ function parseLog(headJson: string, rows: readonly Row[]): StoredLog {
   log.compactedAt = head.compactedAt;
   log.home = head.home;
   // Version 0.1 does not save this field. Its changes count as delivered, so that no deleted one returns.
-  log.delivery = new Delivery(head.delivery ?? { sharedAt: log.lastAt, missingSince: [] });
+  log.delivery = new Delivery(head.delivery ?? { sharedAt: log.lastAt });
   return { log, range: { first, last, checksum } };
 }

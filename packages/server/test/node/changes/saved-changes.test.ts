@@ -9,7 +9,7 @@ import { atMinute, planChange } from "../../../../control/test/changes/support.t
 import { SavedChanges } from "../../../src/node/changes/saved-changes.ts";
 import { Database } from "../../../src/node/database/database.ts";
 
-test("a restart keeps the record of the changes that peers have missed", async (t) => {
+test("a restart keeps the time up to which changes were shared, but not the missing peers", async (t) => {
   const database = await new Database().open(temporaryFolder("admin"), "");
   t.onTestFinished(() => database.close());
   const log = new ChangeLog("secret");
@@ -20,7 +20,7 @@ test("a restart keeps the record of the changes that peers have missed", async (
   await new SavedChanges(database).save(log);
 
   const { delivery } = (await new SavedChanges(database).read())!;
-  assert.deepEqual([delivery.lastFor("far"), delivery.lastFor("near")], [atMinute(1), atMinute(2)]);
+  assert.deepEqual([delivery.sharedAt, delivery.isMissing("far")], [atMinute(2), false]);
 });
 
 test("after the database was deleted, the next save writes the whole log again", async (t) => {
