@@ -4,7 +4,8 @@
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { describe, type TestContext, test } from "vitest";
-import { onPlan, start } from "./many-support.ts";
+import { createConfiguration } from "../../../src/configuration.ts";
+import { api, onPlan, start } from "./many-support.ts";
 import { bucket } from "./support.ts";
 
 /** Its `set` changes the key "a" and confirms no revision, so it fails if it would replace a change. */
@@ -128,6 +129,18 @@ describe("a block", () => {
     });
   }
 
+  test("of a pattern keeps its reach if the file gets the same block", async (context) => {
+    const node = await startWithKey(context);
+    const block = { key: "org7:*", blocked: true };
+    await node.override({ key: "org7:a", plan: "pro" });
+    await node.override(block);
+
+    const policies = { api: { ...api, overrides: [block, ...onPlan("team", ["a"])] } };
+    await node.service.reload({ configuration: await createConfiguration({ policies }) });
+
+    assert.deepEqual(await Promise.all(["a", "org7:a", "org7:b"].map(node.limitOf)), [9, 0, 0]);
+  });
+
   test("stays if the key gets limits, which apply after the unblock", async (context) => {
     const node = await startWithKey(context);
     const { revision } = await node.set({ blocked: true });
@@ -139,6 +152,21 @@ describe("a block", () => {
     await node.unblock();
     assert.equal(await node.limitOf("a"), 20);
   });
+
+  for (const confirmation of ["with", "without"]) {
+    test(`in a batch ${confirmation} a revision applies if the file's block was lifted`, async (context) => {
+      const set = [{ key: "a", blocked: true }];
+      const node = await startWithKey(context, { overrides: set });
+      assert.partialDeepStrictEqual(await node.batch({ set }), { changed: 0, conflicts: [] });
+      const { revision } = await node.set({ limits: bucket(20) });
+      assert.equal(await node.limitOf("a"), 20);
+
+      const result = await node.batch(confirmation === "with" ? { set, revision } : { set });
+
+      assert.partialDeepStrictEqual(result, { changed: 1, conflicts: [] });
+      assert.equal(await node.limitOf("a"), 0);
+    });
+  }
 
   test("stays through a batch, even one with a revision", async (context) => {
     const node = await startWithKey(context);
@@ -166,4 +194,41 @@ test("a batch updates its own limits below another author's raise, and replaces 
 
   assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [50, 5]);
   await node.expectAfter(61_000, 30);
+});
+
+describe("an item of a batch with an end", () => {
+  const inMs = ({ timers }: Awaited<ReturnType<typeof start>>, ms: number) =>
+    new Date(Date.parse(timers.timestamp()) + ms).toISOString();
+
+  for (const [name, standing, temporary, limits] of [
+    ["a raise over a raise", { limits: bucket(20) }, { limits: bucket(50) }, [50, 20]],
+    ["a plan over a plan", { plan: "pro" }, { plan: "team" }, [9, 5]],
+    ["a plan below a raise", { limits: bucket(20) }, { plan: "team" }, [20, 20]],
+  ] as const) {
+    test(`keeps the standing layer, and can be repeated: ${name}`, async (context) => {
+      const node = await startWithKey(context);
+      await node.batch({ set: [{ key: "a", ...standing }] });
+      const set = [{ key: "a", ...temporary, until: inMs(node, 60_000) }];
+
+      assert.partialDeepStrictEqual(await node.batch({ set }), { changed: 1, conflicts: [] });
+      assert.equal((await node.batch({ set })).changed, 0);
+
+      assert.equal(await node.limitOf("a"), limits[0]);
+      await node.expectAfter(61_000, limits[1]);
+    });
+  }
+
+  for (const [name, fields] of [
+    ["limits", { limits: bucket(20) }],
+    ["plan", { plan: "pro" }],
+  ] as const) {
+    test(`gives the standing layer that end if it has the same ${name}`, async (context) => {
+      const node = await startWithKey(context);
+      await node.batch({ set: [{ key: "a", ...fields }] });
+
+      await node.batch({ set: [{ key: "a", ...fields, until: inMs(node, 60_000) }] });
+
+      await node.expectAfter(61_000, 1);
+    });
+  }
 });
