@@ -37,10 +37,15 @@ const allowedByStream = ({ traffic }: ConfigurationReport) =>
 test("a warning about the requests comes once, not for each node", async () => {
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
 
-  // No limit counts tokens, which causes the warning.
-  const traffic = [{ rate: 50, keys: ["a"], cost: { tokens: 2 } }];
+  // The override matches no limit of the plan, which causes the warning.
+  const traffic = [{ rate: 50, keys: ["a"], plan: "pro" }];
+  const pro = ["1m", "1d"].map((window) => ({ ...perHour(20), window }));
+  const overrides = [{ key: "a", limits: [perHour(30)] }];
 
-  await simulateChecked({ duration: "1s", traffic }, { limits: [perHour(10)] });
+  await simulateChecked(
+    { duration: "1s", traffic },
+    { limits: [perHour(10)], plans: { pro }, overrides },
+  );
 
   assert.equal(mock.calls.length, 1);
 });

@@ -121,10 +121,9 @@ row('`slidingWindow(10, "10 s")`', async () => {
     );
   };
 
-  // The last call comes 2.2 s into the next window, where the previous one still weighs 78 %. That is 23.4 of 30
-  // units, which the original rounds down and Tidegate up.
-  assert.deepEqual(await leftsOf(30), { original: [0, "no", 6], tidegate: [0, "no", 5] });
-  // Up to a limit of 20, Tidegate is exact: all ten units are still within the last 10 s.
+  // The last call comes 2.2 s into the next window, where the original weighs the previous one at 78 %. In Tidegate,
+  // all units are still within the last 10 s.
+  assert.deepEqual(await leftsOf(30), { original: [0, "no", 6], tidegate: [0, "no", "no"] });
   assert.deepEqual(await leftsOf(10), { original: [0, "no", 2], tidegate: [0, "no", "no"] });
 });
 
