@@ -91,7 +91,7 @@ inEveryWorld("blockFor", (world) => {
 
     assert.equal(await countAllowed(limiter, 40), 40);
     assert.equal(await isBlocked(limiter), false);
-    assert.equal((await limiter.check(login)).limitName, "login");
+    assert.equal((await limiter.check(login)).limitName, "blocked");
     assert.equal(await isBlocked(limiter), true);
   });
 
