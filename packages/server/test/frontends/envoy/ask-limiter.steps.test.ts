@@ -26,10 +26,10 @@ const KINDS = [
   "refund charge check",
 ];
 
-/** Returns a call of each kind, each for a key of its own. */
+/** Returns a call of each kind, each for a key of its own. Their costs differ, so a list must read its counts. */
 function callsOf(kinds: string): DescriptorCall[] {
   return kinds.split(" ").map((kind, index) => {
-    const request = { policy: "api", key: `${index}`, cost: 1 };
+    const request = { policy: "api", key: `${index}`, cost: 1 + index };
     return { kind, request } as DescriptorCall;
   });
 }

@@ -34,6 +34,10 @@ export async function findStart(groups: readonly Group[]): Promise<Start> {
   const knownToDeny = candidates.filter((group) => group.filter(canDeny).some(isDeniedInMemory));
   if (knownToDeny.length > 0) return { first: knownToDeny, unanswered: [] };
 
+  // Under equal limits, a shared key is at least as full as a caller's own. A read would only reorder concurrent calls,
+  // whose units could then stand in each other's way until all are denied.
+  if (haveEqualParts(candidates)) return { first: candidates.slice(0, 1), unanswered: [] };
+
   const readings = await Promise.all(candidates.map(readGroup));
   const leastRoom = Math.min(...readings.map(({ room }) => room));
   const tightest = readings.filter(({ room }) => room === leastRoom).map(({ group }) => group);
@@ -41,6 +45,11 @@ export async function findStart(groups: readonly Group[]): Promise<Start> {
     first: leastRoom === NO_ROOM ? tightest : tightest.slice(0, 1),
     unanswered: readings.filter(({ isUnanswered }) => isUnanswered).map(({ group }) => group),
   };
+}
+
+function haveEqualParts(groups: readonly Group[]): boolean {
+  const [first, ...others] = groups.flat();
+  return others.every(({ policy, cost }) => policy === first!.policy && cost === first!.cost);
 }
 
 /** `room` is the number of further calls like this one that the group would allow. */
