@@ -43,7 +43,7 @@ inEveryStore("peeks", ({ check, peek, run, pass }) => {
     });
   }
 
-  test("usage names the choice of the last charge, unless it has its own", async () => {
+  test("usage names the choice of the last check", async () => {
     const chosen = async (policy: Policy) =>
       (await run({ kind: "usage", part: partOf(policy) })).usage!.chosen;
     // Limits of a request, with characters that the store might take for separators.
@@ -53,14 +53,13 @@ inEveryStore("peeks", ({ check, peek, run, pass }) => {
     await check(custom, 2);
     assert.equal(await chosen(fast), choice);
     assert.equal(await chosen(throttle), choice, "under the same rules");
-    assert.equal(await chosen(pro), "");
+    assert.equal(await chosen(pro), choice, "also if it has a choice of its own");
 
-    await check(pro, 101);
     await check(pro, 0);
     await run({ kind: "give", part: partOf(fast, 1), takenAt: Number.POSITIVE_INFINITY });
-    assert.equal(await chosen(fast), choice, "none of these is a charge");
+    assert.equal(await chosen(fast), choice, "neither asks for units");
 
-    await check(pro);
+    assert.equal((await check(pro, 101)).allowed, false);
     assert.equal(await chosen(throttle), "pro");
 
     await check(fast);

@@ -125,8 +125,11 @@ class ComparedWithRestFramework(unittest.TestCase):
             def get(self, _):
                 return Response()
 
-        force_authenticate(request := APIRequestFactory().get("/"), User(pk=2, username="grace"))
-        self.assertEqual([Items.as_view()(request).status_code for _ in range(3)], [200, 200, 429])
+        def get_status():
+            force_authenticate(request := APIRequestFactory().get("/"), User(pk=2, username="grace"))
+            return Items.as_view()(request).status_code
+
+        self.assertEqual([get_status() for _ in range(3)], [200, 200, 429])
 
     def test_a_month(self):
         # Django REST framework reads only the "m", and takes it for a minute.
