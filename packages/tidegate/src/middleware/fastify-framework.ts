@@ -54,9 +54,12 @@ const watchedHandlers = new WeakMap<FastifyReply, HandlerState[]>();
 export function withWatchedPromise(routeHandler: RouteHandlerMethod): RouteHandlerMethod {
   return function (request, reply) {
     const result = routeHandler.call(this, request, reply);
-    for (const handler of watchedHandlers.get(reply) ?? []) {
+    const handlers = watchedHandlers.get(reply);
+    if (handlers === undefined || !(result instanceof Promise)) return result;
+
+    for (const handler of handlers) {
       const end = () => handler.end();
-      if (result instanceof Promise) result.then(end, end);
+      result.then(end, end);
     }
     return result;
   };
