@@ -24,7 +24,8 @@ import type { DatabaseClient } from "./database-client.ts";
 import type { EntryGuesses } from "./entry-guesses.ts";
 import type { KeyClocks } from "./key-clocks.ts";
 import type { KeyQueue } from "./key-queue.ts";
-import { KEPT_RECORD_BYTES, MovedRecords } from "./moved-records.ts";
+import { MovedRecords } from "./moved-records.ts";
+import { KEPT_RECORD_BYTES, type OwnRecords, omitOwnDenials } from "./own-records.ts";
 import type { StoreWarnings } from "./store-warnings.ts";
 import { decodeValue, encodeValue, isLive, type StoredValue } from "./stored-value.ts";
 import type { WriteStamps } from "./write-stamps.ts";
@@ -36,6 +37,7 @@ export interface CommitContext {
   readonly keyClocks: KeyClocks;
   readonly guesses: EntryGuesses;
   readonly stamps: WriteStamps;
+  readonly ownRecords: OwnRecords;
   readonly contention: Contention;
   readonly waits: CallWaits;
   readonly warnings: StoreWarnings;
@@ -73,7 +75,7 @@ export class KeyCommit {
   constructor(queue: KeyQueue, context: CommitContext) {
     this.#context = context;
     this.#queue = queue;
-    this.#records = new MovedRecords(context.database);
+    this.#records = new MovedRecords(context.database, context.ownRecords);
   }
 
   /**
@@ -245,12 +247,17 @@ export class KeyCommit {
       if (batch.names.has(name) && text !== NO_ROW) texts.set(name, text);
     }
 
-    const { results, changes } = batch.run(texts, now);
+    const { results, changes: allChanges } = batch.run(texts, now);
+    const changes = omitOwnDenials(allChanges, batch.calls);
     if (changes.length === 0) return { results };
 
-    const { stamp, stamps } = this.#context.stamps.add(snapshot.stored.stamps);
-    const revision = Math.max(snapshot.stored.revision + 1, now);
-    const next = { ...this.#applyChanges(snapshot, changes, now), at: now, revision, stamps };
+    const { stored } = snapshot;
+    const { rows, movedUntil } = this.#applyChanges(snapshot, changes, now);
+    this.#context.ownRecords.update(rows, { stored, calls: batch.calls, changes, now });
+
+    const { stamp, stamps } = this.#context.stamps.add(stored.stamps);
+    const revision = Math.max(stored.revision + 1, now);
+    const next = { rows, movedUntil, at: now, revision, stamps };
     return { results, write: { ...encodeValue(next), stamp } };
   }
 
@@ -259,7 +266,7 @@ export class KeyCommit {
     { stored, loaded }: Snapshot,
     changes: readonly RowChange[],
     now: number,
-  ): Pick<StoredValue, "rows" | "movedUntil"> {
+  ): { rows: Map<string, RowChange>; movedUntil: number } {
     const rows = new Map<string, RowChange>();
     let { movedUntil } = stored;
     for (const row of stored.rows.values()) {

@@ -6,7 +6,7 @@ import type { WaitingCall } from "./call-waits.ts";
 /** A batch takes a few milliseconds at most. */
 const MAX_BATCH_CALLS = 1_024;
 /** A call with an id adds a record to the value, and may need a read of its own. */
-const MAX_BATCH_RECORDS = 16;
+const MAX_BATCH_RECORDS = 64;
 
 export class KeyQueue {
   /** The key in the database. */

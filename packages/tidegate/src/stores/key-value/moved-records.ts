@@ -5,52 +5,55 @@
 // So a record is never in neither place, and if it is in both, the one in the value is the newer. Every change of a
 // record goes through the value. A successful write of the value therefore confirms the copies that were read for it.
 // All of this happens before the callers get their answers, so a process that is then frozen leaves nothing undone.
+//
+// The records of most reservations never move: see own-records.ts.
 
-import { isRecordRow, listRows, type RowCall, type RowChange } from "../rows/row-calls.ts";
+import { listRows, type RowCall, type RowChange } from "../rows/row-calls.ts";
 import type { DatabaseClient } from "./database-client.ts";
+import { hasGeneratedId, listUnmarkedRecords, type OwnRecords } from "./own-records.ts";
 import {
   decodeValue,
   encodeValue,
   isLive,
+  measureRows,
   NO_VALUE,
   type StoredValue,
   toDatabaseKey,
 } from "./stored-value.ts";
 
-/** About five records. A quiet key keeps them in its value, and so needs no further calls. */
-export const KEPT_RECORD_BYTES = 2_000;
 /** If other writers get in the way this often, a record stays in the value for now. */
 const MAX_COPY_TRIES = 3;
 
 /** The moved records of one key, during one commit. */
 export class MovedRecords {
   readonly #database: DatabaseClient;
+  readonly #own: OwnRecords;
   /** The records that this commit has copied. After a conflict, it need not copy them again. */
   readonly #copied = new Map<string, RowChange>();
 
-  constructor(database: DatabaseClient) {
+  constructor(database: DatabaseClient, own: OwnRecords) {
     this.#database = database;
+    this.#own = own;
   }
 
-  /** Returns the moved records that these calls need. */
+  /** Returns the records that these calls need, and that are not in the value. */
   async load(stored: StoredValue, calls: readonly RowCall[], now: number): Promise<RowChange[]> {
-    const hasMovedRecords = isLive({ expires: stored.movedUntil }, now);
-    if (!hasMovedRecords) return [];
-
     const names = new Set(calls.flatMap(listEarlierRecords));
     const missing = [...names].filter((name) => !stored.rows.has(name));
-    const entries = await Promise.all(
-      missing.map((name) => this.#database.get(toDatabaseKey(name))),
-    );
+    const hasMovedRecords = isLive({ expires: stored.movedUntil }, now);
 
-    const copies = entries.flatMap((entry) => [...decodeValue(entry?.value).rows.values()]);
-    return copies.filter((row) => isLive(row, now));
+    const records = await Promise.all(
+      missing.map(async (name) => {
+        const entry = hasMovedRecords ? await this.#database.get(toDatabaseKey(name)) : undefined;
+        return decodeValue(entry?.value).rows.get(name) ?? this.#own.findEnded(name);
+      }),
+    );
+    return records.filter((row) => row !== undefined).filter((row) => isLive(row, now));
   }
 
-  /** Returns the bytes of the records that the next write would keep in the value. */
+  /** Returns the bytes of the records that could move, and that the next write would keep in the value. */
   measureKept(stored: StoredValue, now: number): number {
-    const kept = this.#listKept(stored, now);
-    return kept.reduce((sum, { name, text }) => sum + name.length + text.length, 0);
+    return measureRows(this.#listKept(stored, now));
   }
 
   /** Copies the records of a value to their own keys. */
@@ -65,8 +68,7 @@ export class MovedRecords {
   }
 
   #listKept({ rows }: StoredValue, now: number): RowChange[] {
-    const records = [...rows.values()].filter((row) => isRecordRow(row.name) && isLive(row, now));
-    return records.filter((row) => !this.isCopied(row));
+    return listUnmarkedRecords(rows, now).filter((row) => !this.isCopied(row));
   }
 
   async #copy(row: RowChange, { revision }: StoredValue, now: number): Promise<void> {
@@ -89,7 +91,7 @@ export class MovedRecords {
 
 /** Returns the names of the records that a call looks for. An id that this limiter has just generated has none. */
 function listEarlierRecords(call: RowCall): string[] {
-  if (call.kind === "take" && call.freshPermit) return [];
+  if (hasGeneratedId(call)) return [];
   return listRows(call)
     .filter(({ kind }) => kind === "record")
     .map(({ name }) => name);

@@ -4,7 +4,7 @@
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { type FieldName, invalid, pathOf } from "../../options/problem.ts";
-import { KEPT_RECORD_BYTES } from "./moved-records.ts";
+import { KEPT_RECORD_BYTES } from "./own-records.ts";
 
 /** It fits Deno KV, and a BLOB of MySQL. */
 export const DEFAULT_VALUE_BYTES = 60_000;

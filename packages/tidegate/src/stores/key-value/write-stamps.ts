@@ -11,12 +11,13 @@ const MAX_WRITERS = 32;
 const PART_LENGTH = 7;
 
 export class WriteStamps {
-  readonly #writer = createPart();
+  /** The id of this writer. */
+  readonly writer = createPart();
 
   /** Returns a new stamp, and the list for the new value. */
   add(earlier: readonly string[]): { stamp: string; stamps: string[] } {
-    const stamp = this.#writer + createPart();
-    const ofOthers = earlier.filter((other) => !other.startsWith(this.#writer));
+    const stamp = this.writer + createPart();
+    const ofOthers = earlier.filter((other) => !other.startsWith(this.writer));
     return { stamp, stamps: [stamp, ...ofOthers.slice(0, MAX_WRITERS - 1)] };
   }
 }

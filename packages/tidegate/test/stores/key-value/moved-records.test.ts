@@ -111,7 +111,7 @@ test("the records of many keys never put more than 64 calls into the driver's po
   const node = openNode(database, policy);
 
   const checks = ids(30).flatMap((key) =>
-    ids(40).map((id) => node.check({ policy: "api", key }, { id })),
+    ids(80).map((id) => node.check({ policy: "api", key }, { id })),
   );
 
   for (const { source } of await Promise.all(checks)) assert.equal(source, "store");
