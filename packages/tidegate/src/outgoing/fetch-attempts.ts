@@ -6,7 +6,9 @@ import type { CheckRequest, KeyRequest, Limiter, Reservation } from "../limiter.
 import { MAX_WAIT_MS } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import type { LimitFetchOptions } from "./options.ts";
+import { isSecondaryLimit } from "./pauses/github-limits.ts";
 import { PAUSE_MESSAGE, Pauses } from "./pauses/pauses.ts";
+import type { CallTarget } from "./pauses/quota-scopes.ts";
 import { isWebStream, withBody } from "./response-body.ts";
 import { parseDurationOption, sleep } from "./time.ts";
 import { watchStream } from "./watch-stream.ts";
@@ -19,6 +21,7 @@ export interface FetchCall {
   readonly key: KeyRequest;
   readonly cost: CheckRequest["cost"];
   readonly signal: AbortSignal | undefined;
+  readonly target: CallTarget;
   readonly send: () => Promise<Response>;
   /** Returns the rest of the option `maxWait`, which may be Infinity. */
   readonly remainingWaitMs: () => number;
@@ -29,6 +32,11 @@ interface Attempt {
   readonly response: Response;
   /** Set if the API denied the call, and a retry can succeed. */
   readonly retryAfterMs?: number | undefined;
+}
+
+/** A pause that a call has met only when it had its turn. */
+interface LatePause {
+  readonly pauseMs: number;
 }
 
 export class FetchAttempts {
@@ -44,11 +52,11 @@ export class FetchAttempts {
   }
 
   /** Resolves as soon as the headers have arrived. The call keeps its concurrency permit until its body has too. */
-  async attempt(call: FetchCall): Promise<Attempt> {
+  async attempt(call: FetchCall, knownPauseMs = 0): Promise<Attempt> {
     const { key, cost, signal } = call;
 
-    // The limiter enforces most pauses. Only a pause that could not be stored there must be waited out here.
-    const pauseMs = this.#pauses.localPauseMs(key);
+    // The limiter enforces most pauses. That of a scope, or one that could not be stored, must be waited out here.
+    const pauseMs = Math.max(knownPauseMs, this.#pauses.localPauseMs(key));
     if (pauseMs > call.remainingWaitMs()) {
       return notSent({ status: 429, detail: PAUSE_MESSAGE }, pauseMs);
     }
@@ -63,7 +71,7 @@ export class FetchAttempts {
       .schedule({ ...key, cost }, sendReserved, waitOptionsOf(call))
       .then((result) => {
         if (!result.allowed) return notSent(denialProblem(result), result.retryAfterMs);
-        return result.value === "paused-meanwhile" ? this.attempt(call) : result.value;
+        return "pauseMs" in result.value ? this.attempt(call, result.value.pauseMs) : result.value;
       });
     return Promise.race([headersArrived.promise, scheduled]);
   }
@@ -76,20 +84,25 @@ export class FetchAttempts {
     call: FetchCall,
     reservation: Reservation,
     onHeaders: (attempt: Attempt) => void,
-  ): Promise<Attempt | "paused-meanwhile"> {
-    const { key, signal } = call;
+  ): Promise<Attempt | LatePause> {
+    const { key, target, signal } = call;
+    const mayRetry = this.#obeysPauses(key, reservation);
 
-    // A local pause began while the call waited. Give the units back, and queue again after the pause.
-    if (this.#pauses.localPauseMs(key) > 0) {
+    // After such a pause, the call queues again. It holds no units meanwhile, so that other scopes can use them.
+    const scopePauseMs = mayRetry ? await this.#pauses.findScopePauseMs(key, target) : 0;
+    const pauseMs = Math.max(scopePauseMs, this.#pauses.localPauseMs(key));
+    if (pauseMs > 0) {
       await this.#limiter.settle(reservation, 0);
-      return "paused-meanwhile";
+      return { pauseMs };
     }
 
-    const mayRetry = this.#obeysPauses(key, reservation);
-    const sent = this.#pauses.begin(key);
+    const sent = this.#pauses.begin(key, target);
     try {
       const original = await call.send();
-      const requestedWaitMs = await sent.pauseIfAsked(original, FIRST_BACKOFF_MS);
+      const requestedWaitMs = await sent.pauseIfAsked(original, {
+        firstBackoffMs: FIRST_BACKOFF_MS,
+        isSecondaryLimit: await isSecondaryLimit(original),
+      });
 
       const { response, bodyEnded } = this.#watchBody(original, signal);
       const attempt = { response, retryAfterMs: mayRetry ? requestedWaitMs : undefined };

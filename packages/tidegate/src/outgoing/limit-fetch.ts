@@ -15,7 +15,8 @@ const DEFAULT_RETRIES = 2;
  * Creates a `fetch` for somebody else's API. Each call waits for its turn under a policy, and holds its permit until
  * the body has arrived or is cancelled. If the API denies a call, or its headers show that the calls in flight use up
  * the quota, the key is blocked until it has room, in all processes. It reads `Retry-After` (RFC 9110), the fields of
- * draft-ietf-httpapi-ratelimit-headers, and the common forms of `X-RateLimit-Remaining` and `-Reset`.
+ * draft-ietf-httpapi-ratelimit-headers, and the common forms of `X-RateLimit-Remaining` and `-Reset`. Each quota of
+ * GitHub or Discord pauses only its own calls.
  *
  * A call that gets no turn within `maxWait` is not sent. It resolves with status 429, or 503 if the limiter is
  * unavailable. A call rejects if `fetch` does, or with a TidegateError if it is invalid or the limiter is closed.
@@ -49,6 +50,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       key: { policy, key },
       cost,
       signal,
+      target: request.target,
       send: () => request.sendWith(innerFetch),
       remainingWaitMs: () => Math.max(deadlineMs - nowMs(), 0),
     };

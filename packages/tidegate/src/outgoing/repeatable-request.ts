@@ -2,6 +2,7 @@
 
 import { untilAborted } from "../calls/abort.ts";
 import { copyFetchArguments, type FetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
+import type { CallTarget } from "./pauses/quota-scopes.ts";
 import { isWebStream } from "./response-body.ts";
 
 export class RepeatableRequest {
@@ -24,6 +25,10 @@ export class RepeatableRequest {
 
   get signal(): AbortSignal | undefined {
     return this.#merged.signal;
+  }
+
+  get target(): CallTarget {
+    return this.#merged;
   }
 
   /** Whether the method only reads, so that it does no harm if the API carries it out twice. */

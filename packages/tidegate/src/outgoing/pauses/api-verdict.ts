@@ -4,6 +4,7 @@ import { optionError } from "../../options/options.ts";
 import type { LimitFetchOptions } from "../options.ts";
 import { nowMs } from "../time.ts";
 import { isFromCache, type ResponseHead, readQuotas, readWaitMs } from "./quota-headers.ts";
+import { readNamedQuota } from "./quota-scopes.ts";
 import { RESET_TOLERANCE_MS } from "./refill-pattern.ts";
 import type { StatedQuota } from "./stated-quota.ts";
 
@@ -12,8 +13,10 @@ export interface ApiVerdict {
   readonly isServed: boolean;
   /** Whether the API's rate limit has denied the call, which is therefore safe to send again. */
   readonly isDenied: boolean;
-  /** The wait that the API asks of all calls, or 0. */
+  /** The wait that the API asks for, or 0. */
   readonly waitMs: number;
+  /** Whether a pause concerns only the calls that use the same quota. See quota-scopes.ts. */
+  readonly isScoped: boolean;
   /** The quotas that the headers state. */
   readonly quotas: readonly StatedQuota[];
 }
@@ -21,13 +24,17 @@ export interface ApiVerdict {
 type VerdictOptions = Pick<LimitFetchOptions, "deniedStatus" | "readQuota">;
 type Report = (error: unknown) => void;
 
-/** @param report receives the errors of the application's `readQuota`. */
+/**
+ * @param report receives the errors of the application's `readQuota`.
+ * @param isSecondaryLimit see github-limits.ts.
+ */
 export function readVerdict(
   response: ResponseHead,
   options: VerdictOptions,
   report: Report,
+  isSecondaryLimit = false,
 ): ApiVerdict {
-  const { status } = response;
+  const { status, headers } = response;
   const isServed = status < 400;
   const quotas = findQuotas(response, options, report);
 
@@ -36,11 +43,20 @@ export function readVerdict(
   const mayAskForWait = hasDenialStatus || status === 403 || status === 503;
   const waitMs = mayAskForWait ? findRequestedWaitMs(response) : 0;
 
-  // GitHub denies with 403, which only its headers distinguish from a missing permission.
-  const showsLimit = waitMs > 0 || quotas.some(({ remaining }) => remaining < 1);
+  // GitHub denies with 403, as it does for a missing permission.
+  const showsLimit =
+    isSecondaryLimit || waitMs > 0 || quotas.some(({ remaining }) => remaining < 1);
   const isDenied = hasDenialStatus || (status === 403 && showsLimit);
 
-  return { isServed, isDenied, waitMs, quotas };
+  const namesQuota = readNamedQuota(headers) !== undefined;
+  const concernsAll = isSecondaryLimit || isGlobalLimit(headers) || status === 503;
+  return { isServed, isDenied, waitMs, quotas, isScoped: namesQuota && !concernsAll };
+}
+
+/** Whether Discord's limit for all routes together has denied the call. */
+function isGlobalLimit(headers: Headers): boolean {
+  const isGlobal = headers.get("x-ratelimit-global")?.toLowerCase() === "true";
+  return isGlobal || headers.get("x-ratelimit-scope") === "global";
 }
 
 function findRequestedWaitMs({ status, headers }: ResponseHead): number {

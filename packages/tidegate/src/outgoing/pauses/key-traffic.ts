@@ -4,12 +4,14 @@
 import { setNewest } from "../../platform/collections.ts";
 import { nowMs } from "../time.ts";
 import type { ApiVerdict } from "./api-verdict.ts";
+import { type CallTarget, QuotaScopes } from "./quota-scopes.ts";
 import { RefillPattern } from "./refill-pattern.ts";
 import type { StatedQuota } from "./stated-quota.ts";
 
 /** A call between its sending and its response. */
 export interface Flight {
   readonly sentAt: number;
+  readonly target: CallTarget | undefined;
   /** The denials in a row before it was sent. Calls that are denied while in flight together thus count only once. */
   readonly earlierDenials: number;
 }
@@ -21,6 +23,7 @@ const MAX_QUOTAS = 16;
 const DENIALS_TTL_MS = 60_000;
 
 export class KeyTraffic {
+  readonly scopes = new QuotaScopes();
   readonly #unanswered = new Set<Flight>();
   readonly #refillByQuotaId = new Map<string | undefined, RefillPattern>();
   /** The latest `sentAt` among the calls that the API has served successfully. */
@@ -34,18 +37,24 @@ export class KeyTraffic {
     return this.#unanswered.size;
   }
 
+  countUnansweredInScope(target: CallTarget): number {
+    const scope = this.scopes.find(target);
+    const isInScope = (other: Flight) => other.target && this.scopes.find(other.target) === scope;
+    return [...this.#unanswered].filter(isInScope).length;
+  }
+
   /** The end of a pause that only this process keeps, because it could not be stored in the limiter. */
   get pausedUntil(): number {
     return this.#pausedUntil;
   }
 
-  begin(): Flight {
+  begin(target: CallTarget | undefined): Flight {
     const sentAt = nowMs();
     // The wall clock may have been set back. The new call must still count as newer than all served ones.
     this.#newestServedSentAt = Math.min(this.#newestServedSentAt, sentAt - 1);
 
     const earlierDenials = sentAt < this.#denialsExpireAt ? this.#denialsInARow : 0;
-    const flight = { sentAt, earlierDenials };
+    const flight = { sentAt, target, earlierDenials };
     this.#unanswered.add(flight);
     return flight;
   }
@@ -67,7 +76,8 @@ export class KeyTraffic {
       this.#denialsInARow = earlierDenials + 1;
     } else {
       this.#denialsInARow = 0;
-      for (const quota of current) this.#recordRefill(quota, sentAt);
+      // The quotas of all scopes have the same id, and each returns whole at its reset.
+      if (!verdict.isScoped) for (const quota of current) this.#recordRefill(quota, sentAt);
     }
     return current;
   }

@@ -1,11 +1,13 @@
 // Follows the rate limit of another API. If a response shows that the API's quota is used up, the call's key is paused:
-// it is blocked in the limiter, so that the calls of all processes wait.
+// it is blocked in the limiter, so that the calls of all processes wait. If the API has several quotas, only the scope
+// of the call is blocked (quota-scopes.ts).
 //
 // The length of a pause comes from the first of these that gives one:
 // 1. the response's Retry-After,
 // 2. the time until each quota in its headers has room for the calls in flight and one more,
 // 3. for a denial, an exponential backoff.
 
+import { isBlocked } from "../../decisions/decision.ts";
 import type { KeyRequest, Limiter } from "../../limiter.ts";
 import { getOrCreate, setNewest } from "../../platform/collections.ts";
 import { reportOnce } from "../../runtime/misuse.ts";
@@ -15,8 +17,10 @@ import type { LimitFetchOptions } from "../options.ts";
 import { nowMs, parseDurationOption } from "../time.ts";
 import { type ApiVerdict, readVerdict } from "./api-verdict.ts";
 import { countCallsInFlight } from "./calls-in-flight.ts";
+import { SECONDARY_BACKOFF_MS } from "./github-limits.ts";
 import { type Flight, KeyTraffic } from "./key-traffic.ts";
 import type { ResponseHead } from "./quota-headers.ts";
+import { type CallTarget, readNamedQuota } from "./quota-scopes.ts";
 import { SHORTEST_PAUSE_MS } from "./refill-pattern.ts";
 import type { StatedQuota } from "./stated-quota.ts";
 
@@ -25,15 +29,21 @@ type PauseOptions = Pick<
   "limiter" | "maxPause" | "deniedStatus" | "readQuota" | "onError" | "onWarning"
 >;
 
+interface PauseHints {
+  /** The pause after a denial that states no time. It doubles while the API denies all calls. Default 0. */
+  readonly firstBackoffMs?: number;
+  /** See github-limits.ts. */
+  readonly isSecondaryLimit?: boolean;
+}
+
 /** A call that was sent to the API. */
 export interface SentCall {
   /**
    * Reads the response, and pauses the key if necessary. Never rejects. Call it before the call's concurrency permit is
    * released, because that wakes the next call.
-   * @param firstBackoffMs the pause after a denial that states no time. It doubles while the API denies all calls.
    * @returns the milliseconds until a retry can succeed, if the API denied the call and that is within `maxPause`.
    */
-  pauseIfAsked(response: ResponseHead, firstBackoffMs?: number): Promise<number | undefined>;
+  pauseIfAsked(response: ResponseHead, hints?: PauseHints): Promise<number | undefined>;
   /** Ends a call that got no response. After `pauseIfAsked`, it has no effect. */
   end(): void;
 }
@@ -69,17 +79,33 @@ export class Pauses {
     return Math.max(pausedUntil - nowMs(), 0);
   }
 
-  /** Call it just before a call is sent. */
-  begin(key: KeyRequest): SentCall {
+  /** Returns the rest of the pause of a call's scope, which any process may have begun. Usually 0. */
+  async findScopePauseMs(key: KeyRequest, target: CallTarget): Promise<number> {
+    const scopes = this.#trafficOf(key).scopes.listKeys(key, target);
+    const pauses = await Promise.all(scopes.map((scope) => this.#readBlockMs(scope)));
+    return Math.max(0, ...pauses, ...scopes.map((scope) => this.localPauseMs(scope)));
+  }
+
+  /** If the limiter fails, the call goes ahead, and the API may deny it. */
+  async #readBlockMs(scope: KeyRequest): Promise<number> {
+    const decision = await this.#options.limiter.peek(scope).catch(() => undefined);
+    return decision !== undefined && isBlocked(decision) ? (decision.retryAfterMs ?? 0) : 0;
+  }
+
+  #trafficOf(key: KeyRequest): KeyTraffic {
     const name = nameOf(key);
     const traffic = this.#trafficByKey.get(name) ?? new KeyTraffic();
     setNewest(this.#trafficByKey, name, traffic, MAX_TRACKED_KEYS);
+    return traffic;
+  }
 
-    const flight = traffic.begin();
+  /** Call it just before a call is sent. Without a target, each pause applies to the whole key. */
+  begin(key: KeyRequest, target?: CallTarget): SentCall {
+    const traffic = this.#trafficOf(key);
+    const flight = traffic.begin(target);
     const call = { key, traffic, flight };
     return {
-      pauseIfAsked: (response, firstBackoffMs = 0) =>
-        this.#pauseIfAsked(call, response, firstBackoffMs),
+      pauseIfAsked: (response, hints = {}) => this.#pauseIfAsked(call, response, hints),
       end: () => traffic.end(flight),
     };
   }
@@ -87,23 +113,33 @@ export class Pauses {
   async #pauseIfAsked(
     call: TrackedCall,
     response: ResponseHead,
-    firstBackoffMs: number,
+    { firstBackoffMs = 0, isSecondaryLimit }: PauseHints,
   ): Promise<number | undefined> {
-    const { traffic, flight } = call;
+    const { key, traffic, flight } = call;
+    const { target } = flight;
     traffic.end(flight);
 
-    const verdict = readVerdict(response, this.#options, this.#report);
+    const verdict = readVerdict(response, this.#options, this.#report, isSecondaryLimit);
+    if (target) traffic.scopes.record(target, response.headers, verdict.isServed);
     const quotas = traffic.recordResponse(flight, verdict);
 
     // The three sources from the top of this file. Each gives 0 if it sees no need for a pause. Retry-After takes
     // precedence over a reset, as the IETF draft says.
     const askedMs =
       verdict.waitMs ||
-      (await this.#msUntilRoom(call, quotas, verdict)) ||
-      this.#backoffMs(flight, verdict, firstBackoffMs);
+      this.#msUntilRoom(
+        traffic,
+        quotas,
+        verdict,
+        await this.#countInFlight(call, quotas, response),
+      ) ||
+      this.#backoffMs(flight, verdict, isSecondaryLimit ? SECONDARY_BACKOFF_MS : firstBackoffMs);
 
     traffic.rememberDenialsAfterPause(Math.min(askedMs, this.#maxPauseMs));
-    if (askedMs > 0) await this.#pause(call, Math.ceil(askedMs));
+    if (askedMs > 0) {
+      const pausedKeys = target && verdict.isScoped ? traffic.scopes.listKeys(key, target) : [key];
+      await Promise.all(pausedKeys.map((paused) => this.#pause(paused, Math.ceil(askedMs))));
+    }
 
     // If `maxPause` has shortened the pause, a retry would come too early.
     const canRetry = verdict.isDenied && askedMs <= this.#maxPauseMs;
@@ -117,18 +153,28 @@ export class Pauses {
     return Math.min(firstBackoffMs * 2 ** doublings, this.#maxPauseMs);
   }
 
+  /** Returns the other calls that may use the same quotas. */
+  async #countInFlight(
+    { key, traffic, flight: { sentAt, target } }: TrackedCall,
+    quotas: readonly StatedQuota[],
+    { headers }: ResponseHead,
+  ): Promise<number> {
+    const quota = readNamedQuota(headers);
+    const localCalls =
+      target && quota ? traffic.countUnansweredInScope(target) : traffic.unansweredCalls;
+    // A key has many small buckets at Discord, so the calls of other processes most likely use another.
+    if (quota !== undefined && "bucket" in quota) return localCalls;
+
+    return countCallsInFlight(this.#options.limiter, key, { quotas, localCalls, sentAt });
+  }
+
   /** Returns the milliseconds until all quotas have room for the calls in flight and one more. */
-  async #msUntilRoom(
-    { key, traffic, flight }: TrackedCall,
+  #msUntilRoom(
+    traffic: KeyTraffic,
     quotas: readonly StatedQuota[],
     { isDenied }: ApiVerdict,
-  ): Promise<number> {
-    const inFlight = await countCallsInFlight(this.#options.limiter, key, {
-      quotas,
-      localCalls: traffic.unansweredCalls,
-      sentAt: flight.sentAt,
-    });
-
+    inFlight: number,
+  ): number {
     const waits = quotas.map((quota) => {
       const missingUnits = inFlight + 1 - Math.floor(quota.remaining);
       if (missingUnits <= 0) return 0;
@@ -149,7 +195,7 @@ export class Pauses {
   }
 
   /** Blocks the key, for at most `maxPause`. A block only ever grows, so no response can undo the pause of another. */
-  async #pause({ key, traffic }: TrackedCall, askedMs: number): Promise<void> {
+  async #pause(key: KeyRequest, askedMs: number): Promise<void> {
     const { limiter, onWarning = emitWarning } = this.#options;
 
     const pauseMs = Math.min(askedMs, this.#maxPauseMs);
@@ -163,7 +209,7 @@ export class Pauses {
     try {
       await limiter.block(key, `${pauseMs}ms`);
     } catch (cause) {
-      traffic.pauseLocally(pauseMs);
+      this.#trafficOf(key).pauseLocally(pauseMs);
       this.#report(
         new Error(`${PAUSE_MESSAGE} Only this process pauses, because block() failed.`, { cause }),
       );
