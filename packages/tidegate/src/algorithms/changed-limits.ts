@@ -11,7 +11,7 @@
 //    count of its own starts with that.
 //
 // The `id` of a limit is its name, or else its unit and period. Its `rule` is the format of its numbers.
-// Reasons: docs/design/changed-limits.md. Lua twin: lua/changed-limits.lua.
+// Reasons: docs/design/algorithms.md. Lua twin: lua/changed-limits.lua.
 
 import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { findBucketVersion, hasSameFamily, hasSameId, keptCounts } from "./compare-limits.ts";

@@ -3,7 +3,7 @@
 // "quota". From then on, the override must replace "quota".
 //
 // Overrides are saved with the ids that their policy had, so a node that starts later finds the same limit as one that
-// saw the change. See docs/design/changed-limits.md.
+// saw the change. See docs/design/algorithms.md.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
 import { readLimitId, unnamedId, validateLimit } from "../../algorithms/limits.ts";

@@ -1,5 +1,5 @@
 -- Converts a key that was stored under other limits. Twin of algorithms/changed-limits.ts; the reasons are in
--- docs/design/changed-limits.md.
+-- docs/design/algorithms.md.
 --
 -- A count is a stored state with the limit that wrote it (counts.lua). A new limit continues the count of the same
 -- limit, if both are of one family (same-limit.lua). Every other count becomes inactive: it stays until it expires, in
