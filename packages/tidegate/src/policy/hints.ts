@@ -1,6 +1,6 @@
 // Hints: an internal third argument of `check` and `reserve`, with which our own callers describe how they wait. The
 // public `Limiter` does not show it. Middlewares bound their wait for a busy store, and the jobs of schedule() take
-// turns at a key. See docs/design/waiting.md.
+// turns at a key. See docs/design/calls.md.
 
 /** The hints that middlewares pass to `check` and `reserve`. */
 export interface QueueHints {

@@ -1,6 +1,6 @@
 """The FIFO queue of the jobs that wait for one key. The lock of WaitQueues guards its list of waiters.
 
-Instants are readings of the monotonic clock, and durations are in seconds. See docs/design/waiting.md for the design.
+Instants are readings of the monotonic clock, and durations are in seconds. See docs/design/calls.md for the design.
 """
 
 import itertools

@@ -5,7 +5,7 @@
 // its reservation. B is denied and sleeps, and C waits behind B without a call to the store. A's settlement wakes B,
 // which reserves and runs. If C's `maxWait` ends before its turn, it gets B's denial and has taken nothing.
 //
-// turn-search.ts has the wait of a job, run-job.ts runs it, and docs/design/waiting.md has the reasons.
+// turn-search.ts has the wait of a job, run-job.ts runs it, and docs/design/calls.md has the reasons.
 
 import type {
   CheckRequest,

@@ -1,6 +1,6 @@
 // Lets limiters take turns in schedule(). Each limiter queues its own waiting jobs, but cannot see those of the others.
 // So the store records the oldest waiter of each key, and briefly denies younger waiters of other limiters, even if the
-// key has room. See docs/design/waiting.md. Lua twin: redis/lua/oldest-waiters.lua.
+// key has room. See docs/design/calls.md. Lua twin: redis/lua/oldest-waiters.lua.
 //
 // Only a part with `keepUs` takes turns. That is how long its record lasts after a denial: until the waiter's next try.
 

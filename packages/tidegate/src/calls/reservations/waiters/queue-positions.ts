@@ -1,5 +1,5 @@
 // Lets the jobs of several processes take turns at a key. The store records the key's oldest waiter, and briefly
-// denies younger ones. That record is the waiter's "position". See docs/design/waiting.md.
+// denies younger ones. That record is the waiter's "position". See docs/design/calls.md.
 //
 // This file is the part that runs in `reserve`: it turns a waiter's hint into the terms for the store. The waiter may
 // be a client of the service, so all its numbers are bounded here. wait-history.ts creates the hint.

@@ -2,7 +2,7 @@
 // once. The forecast is a lower bound, provided that the jobs ahead run and spend their cost.
 //
 // For example, a window allows 10 jobs a minute, and the first job of the queue can start in 20 s. Then jobs 1 to 10
-// start in 20 s at best, jobs 11 to 20 in 80 s, and so on. See docs/design/waiting.md.
+// start in 20 s at best, jobs 11 to 20 in 80 s, and so on. See docs/design/calls.md.
 
 import type { Step } from "../../reservations/waiters/denying-step.ts";
 

@@ -8,7 +8,7 @@
 //   all ask for the same ones.
 //
 // For example, 100 jobs arrive under a full bucket of 20. In successive round trips, 1, 1, 2, 4, 8 and 4 of them ask
-// and start. The last answer has no room left, so the first of the other 80 asks alone. See docs/design/waiting.md.
+// and start. The last answer has no room left, so the first of the other 80 asks alone. See docs/design/calls.md.
 
 import { findDeniedIndex } from "../../../decisions/combine.ts";
 import type { Cost } from "../../../limiter.ts";

@@ -3,7 +3,7 @@
 // Nothing wakes a job when another process frees units, so it must poll. For fairness, the store records the key's
 // oldest waiter, and briefly denies younger ones. With each call, a job states how long it will pause if it is denied,
 // and the store keeps that record, its "position", only for so long. A job that dies thus holds up the others for
-// about one pause. See docs/design/waiting.md.
+// about one pause. See docs/design/calls.md.
 //
 //   the job waits for               its pause
 //   units, with an exact wait       that wait, split so that its position does not expire

@@ -1,6 +1,6 @@
 -- Lets the limiters of several nodes take turns in schedule(). A waiter is a call that retries until its keys have
 -- room. Redis stores the oldest waiter of each key, and younger waiters of other limiters yield to it: they wait even
--- if there is room. Twin of memory/oldest-waiters.ts; see docs/design/waiting.md.
+-- if there is room. Twin of memory/oldest-waiters.ts; see docs/design/calls.md.
 --
 -- The entry of the oldest waiter is a Redis key of its own, with three doubles and a string:
 --
