@@ -10,7 +10,7 @@
 //
 // A *batch* is a cohort with hundreds of calls. A call is *lost* if the store has answered a much later one.
 // After an outage, the policy's `onStoreFailure` decides a check. After overload, the check is denied.
-// docs/design/overload.md has the reasons.
+// docs/design/outages.md has the reasons.
 
 import { OVERLOADED, reasonOf } from "../../../errors.ts";
 import { STEPS } from "../../../ports/timer.ts";
