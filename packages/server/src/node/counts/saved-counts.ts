@@ -1,5 +1,5 @@
 // The counts of a service without Redis: loads them at the start, saves them twice a second, and reports any problem
-// with that. See docs/design/saved-counts.md.
+// with that. See docs/design/databases.md.
 //
 // The order of the calls is load(), addGossip() if the node gossips, start() and close().
 

@@ -1,6 +1,6 @@
 // The rows in which a memory store's data is saved, in a file or a database. Each row replaces one key, ledger or
 // record as a whole. So the last row wins, and a row that is read twice counts nothing twice. A row names its own
-// limits, so it can be read without any policy. See docs/design/saved-counts.md.
+// limits, so it can be read without any policy. See docs/design/databases.md.
 //
 // Rows are written in pages: lines of text that are short enough to encode between two requests. row-format.ts has
 // their format.

@@ -1,4 +1,4 @@
-// Saves a memory store as pages of text, while it goes on answering requests. See docs/design/saved-counts.md.
+// Saves a memory store as pages of text, while it goes on answering requests. See docs/design/databases.md.
 //
 // A changed key is marked by its slot in its table, which is fast, or else by its name. Requests run between any two
 // pages of a save, and may take a key out of a slot before the save gets there. That happens in two ways:
