@@ -1,6 +1,6 @@
 // One memory budget for the connections of all ports. If it is full, a new connection is still accepted, and
 // another is cut: its socket is destroyed at once. The victim is chosen by its rank, which tells how far its client is
-// trusted: unauthenticated, anonymous or named. See docs/design/protocols.md.
+// trusted: unauthenticated, anonymous or named. See docs/design/service.md.
 
 import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";

@@ -1,5 +1,5 @@
 // `tidegate ratelimit`, which is /bin/ratelimit in the image: the service in the place of envoyproxy/ratelimit. See
-// docs/design/envoy.md.
+// docs/design/service.md.
 //
 // It is `tidegate serve`, with settings from that service's variables and with adapted frontends. A frontend serves one
 // protocol, and the service opens them in the order of their list.

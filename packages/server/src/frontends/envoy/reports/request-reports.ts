@@ -2,7 +2,7 @@
 //
 // Under a budget, such as tokens of a language model, Envoy makes two calls for a request: a peek with a cost of 0, and
 // after the response a charge of the true cost. Nothing marks the second call, so this file guesses. A wrong guess
-// never changes a decision. See docs/design/envoy.md.
+// never changes a decision. See docs/design/service.md.
 //
 //   peek, then charge of 300   the peek counts the request, and the charge only adds 300 units
 //   charge of 300 alone        the charge counts the request, with its 300 units
