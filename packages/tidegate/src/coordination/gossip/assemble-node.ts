@@ -1,4 +1,4 @@
-// Creates the parts of a gossiping node, and connects them. docs/gossip-model.md explains their roles.
+// Creates the parts of a gossiping node, and connects them. docs/design/gossip-protocol.md explains their roles.
 
 import type { GossipContext } from "../../ports/gossip-context.ts";
 import type { GossipStatus, Warning } from "../../ports/telemetry.ts";

@@ -1,6 +1,6 @@
 // Under a flood, all nodes would spend each refilled unit, run into debt together, and then all pause. So while a key
 // is over its limit, each node thins out its requests: it passes only the fraction supply ÷ demand of them. This is
-// rule 4 of docs/gossip-rules.md.
+// rule 4 of docs/design/gossip-protocol.md.
 //
 // Example: a bucket of 100 refills at 100/s. Node A gets 200 requests a second, and B 100. B has 22 units left, which
 // is less than A has, and 12 above the reserve. So A finds a supply of 100 + 12 for the next second, and a demand of

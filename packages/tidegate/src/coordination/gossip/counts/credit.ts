@@ -1,6 +1,6 @@
 // Most keys stay far below their limit, so the peers do not need their counts. With `maxOvershoot`, each node gives
 // each key a small credit. Units on credit count in this node's store, but are never reported to the peers. This is
-// rule 6 of docs/gossip-rules.md.
+// rule 6 of docs/design/gossip-protocol.md.
 //
 // Example: 100 a minute, `maxOvershoot: 0.25`, five nodes. A node keeps five units of a key to itself, and one more
 // every 12 s. It reports the others as usual, and all units of a key that is over its limit.

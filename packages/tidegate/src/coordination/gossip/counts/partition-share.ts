@@ -1,6 +1,6 @@
 // During a network partition, each side would spend a key's whole limit. With `partition: share`, a side with 2 of 5
 // nodes may spend only 2/5 of the units that the key has left, and 2/5 of its refill. This is rule 5 of
-// docs/gossip-rules.md.
+// docs/design/gossip-protocol.md.
 //
 // Source: P. O'Neil, "The Escrow Transactional Method" (1986).
 

@@ -1,6 +1,6 @@
 // The units that other nodes allow arrive late. Meanwhile a bucket here may have been full, and lost the refill that
 // would have replaced them. That lost refill is its overflow. So late units are paid from the overflow first, like the
-// excess bucket of RFC 2697. This is rule 2 of docs/gossip-rules.md.
+// excess bucket of RFC 2697. This is rule 2 of docs/design/gossip-protocol.md.
 //
 // Example: a bucket of 100 refills at 2,000/s, and a peer reports the 190 units of its last 100 ms. Charged in full,
 // they would leave a debt of 90. But the bucket here has lost 200 units of refill in that time, so it stays full.

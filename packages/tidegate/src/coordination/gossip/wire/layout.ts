@@ -1,5 +1,5 @@
 // The constants that the writer and the reader of a gossip message share. message.ts explains the parts of a message,
-// and docs/gossip-messages.md the encoding of their values.
+// and docs/design/gossip-messages.md the encoding of their values.
 //
 //   magic, version, kind, flags │ rest of the header │ digest │ deltas, with registers │ page of states (optional)
 

@@ -1,6 +1,6 @@
 // With gossip, each node decides alone, and learns of its peers' units late. While a key is over its limit, the nodes
 // thin out its requests: they pass only a fraction, which depends on the demand. These tests combine that, and the
-// other rules of docs/gossip-rules.md, with lists, costs, refunds and changed limits.
+// other rules of docs/design/gossip-protocol.md, with lists, costs, refunds and changed limits.
 //
 // The clusters run in virtual time. `cluster.ask(node, policy, key, times, cost)` returns the allowed units.
 

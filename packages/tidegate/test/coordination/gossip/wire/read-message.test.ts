@@ -1,6 +1,6 @@
 // Old and new gossip nodes must understand each other during an upgrade. So a later version may set unknown flags, and
 // add fields to the *extension* with which a record ends: a length, and that many bytes. This version skips both.
-// docs/gossip-messages.md describes the format.
+// docs/design/gossip-messages.md describes the format.
 
 import assert from "node:assert/strict";
 import { test, vi } from "vitest";
