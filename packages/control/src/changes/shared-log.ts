@@ -3,7 +3,7 @@
 //
 // Writes are optimistic: a node catches up with the primary, proposes its changes, and sends them with the digest that
 // it has seen. The primary refuses them if its digest differs by then, and the node starts again. So each change was
-// validated against all earlier ones in the primary. docs/change-log-model.md has the full model.
+// validated against all earlier ones in the primary. docs/design/change-log.md has the full model.
 
 import { messageOf } from "tidegate/internal/platform";
 import { NotStoredError } from "../base/not-stored.ts";
