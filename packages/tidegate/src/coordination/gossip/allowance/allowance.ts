@@ -1,5 +1,5 @@
-// How a node decides, although the units of its peers arrive late. There are six rules, and docs/design/gossip-protocol.md has
-// their reasons. This file applies rules 3 to 5 to a request, before the memory store decides it.
+// How a node decides, although the units of its peers arrive late. There are six rules, and their reasons are in
+// docs/design/gossip-protocol.md. This file applies rules 3 to 5 to a request, before the memory store decides it.
 //
 // 1. Count everything: the store has the whole limit, and the units of all nodes     counts/remote-units.ts
 // 2. Pay late units from the refill that a full bucket has lost meanwhile            replication/late-units.ts

@@ -8,8 +8,8 @@
 //   A ◄─ ack:  digest, deltas, page ─ B      the page only if A is copying B's store
 //   A ── push: deltas ──────────────► B
 //
-// Messages have ages instead of times, so the clocks of two nodes need not agree. docs/design/gossip-messages.md has the
-// encoding, and explains how a later version may add fields.
+// Messages have ages instead of times, so the clocks of two nodes need not agree. docs/design/gossip-messages.md has
+// the encoding, and explains how a later version may add fields.
 
 import type { Reset } from "../counts/cut.ts";
 import type { LimitIds } from "../counts/limit-ids.ts";
