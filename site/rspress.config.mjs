@@ -13,6 +13,7 @@ copyPages(root, reference, process.env);
 cpSync(new URL("icon.svg", import.meta.url), join(root, "public", "icon.svg"));
 const manifest = new URL("../packages/tidegate/package.json", import.meta.url);
 const { version } = JSON.parse(readFileSync(manifest, "utf8"));
+const sidebar = readSidebar();
 const outDir = join(import.meta.dirname, "dist", "html");
 const description =
   "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.";
@@ -52,8 +53,9 @@ export default {
       { text: `Version ${version}`, link: "/repository/changelog" },
     ],
     sidebar: {
-      "/": readSidebar(),
-      "/reference/": [{ text: "Overview", link: "/reference/" }, ...reference.sidebar],
+      "/": sidebar,
+      // The pages of docs/reference share this folder with the generated ones.
+      "/reference/": [sidebar.find(({ text }) => text === "Reference"), ...reference.sidebar],
     },
   },
 };

@@ -5,7 +5,7 @@ import { OPTIONS, termOf, WORD } from "./terms.mjs";
 
 const PAGES = 8;
 const EXCERPT = 130;
-/** A generated page comes first only if no written page fits nearly as well, as for the name of an option. */
+/** A page of the reference comes first only if no other page fits nearly as well, as for the name of an option. */
 const WEIGHT_OF_REFERENCE = 0.3;
 
 let loading;

@@ -5,7 +5,7 @@ import { getOrCreate } from "../platform/collections.ts";
 import { guardOnWarning } from "./hooks.ts";
 import type { Warning } from "./warnings.ts";
 
-/** Codes of the warnings. docs/troubleshooting.md explains each. */
+/** Codes of the warnings. docs/reference/warnings.md explains each. */
 export type MisuseCode =
   | "TIDEGATE_CREATED_PER_REQUEST"
   | "TIDEGATE_REFUND_WHEN"

@@ -46,7 +46,7 @@ test("a node that started during the outage has the expected share", async () =>
 });
 
 /**
- * The rows of docs/outage-cases.md. In each step, the store reports a number of nodes, and some are then cut off.
+ * The rows of docs/reference/outages.md. In each step, the store reports a number of nodes, and some are then cut off.
  * `timesLimit` is what a key gets in all: 1 from the store, and 1 / `reported` from each node that is cut off.
  */
 const OUTAGES = [
