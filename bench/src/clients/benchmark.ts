@@ -11,7 +11,7 @@ import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { HERE } from "../against/checkout.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
-import { figure, type Measurement, type Section } from "../report/section.ts";
+import type { Measurement, Section } from "../report/section.ts";
 import { median, percentile } from "../report/statistics.ts";
 import { TRIAL_LIMIT, verifyLimiter } from "../verify.ts";
 
@@ -78,7 +78,6 @@ export const clientsBenchmark: Benchmark = {
     }
     yield await measurePythonJobs(urls, effort);
   },
-  excerpt: { path: "docs/calls.md", format: formatJobRates },
 };
 
 function createPolicy(perHour: number) {
@@ -204,17 +203,4 @@ async function measurePythonJobs(
     valuesTitle: "in the caller",
     measurements,
   };
-}
-
-/** Puts the rates of the last table into a sentence. */
-function formatJobRates(sections: readonly Section[]): string {
-  const [sync, async, manyAtOnce] = PYTHON_JOBS.map(({ title }) => {
-    const { value } = figure(sections.at(-1)!, title, "jobs");
-    return value.toLocaleString("en", { maximumSignificantDigits: 2 });
-  });
-  const day = new Date().toISOString().slice(0, 10);
-  return (
-    `On ${day}, \`npm run bench -- clients\` ran about ${sync} empty jobs a second through \`Client\`, ` +
-    `one at a time. \`AsyncClient\` ran ${async} one at a time, and ${manyAtOnce} with many jobs waiting.`
-  );
 }

@@ -22,7 +22,7 @@ const featureOfOverride = (override: object) => ({
   policy: { overrides: [{ key: "ann", ...override }] },
 });
 
-/** By their names in the table of docs/calls.md. */
+/** By their names in the table of docs/reference/calls.md. */
 export const FEATURES: Record<string, Feature> = {
   "any policy": {},
 

@@ -1,4 +1,4 @@
-// Reduces the rejected tries of try-features.ts to their simplest causes, and names these as the table in docs/calls.md
+// Reduces the rejected tries of try-features.ts to their simplest causes, and names these as the table in docs/reference/calls.md
 // does. A try has a feature, a coordination and a frontend, and may have a second feature and a call.
 
 import { COORDINATIONS, type Try } from "./try-features.ts";

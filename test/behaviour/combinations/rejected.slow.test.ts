@@ -1,4 +1,4 @@
-// docs/calls.md has a table of the combinations of features that Tidegate rejects. This test tries the combinations
+// docs/reference/calls.md has a table of the combinations of features that Tidegate rejects. This test tries the combinations
 // (try-features.ts), reduces the rejections to their simplest causes, and expects exactly those of REASONS. It then
 // writes REASONS into the page, and fails if that changed it.
 
@@ -9,7 +9,7 @@ import { test } from "vitest";
 import { nameRejections } from "./name-rejections.ts";
 import { COORDINATIONS, tryFeatures } from "./try-features.ts";
 
-const PAGE = new URL("../../../docs/calls.md", import.meta.url);
+const PAGE = new URL("../../../docs/reference/calls.md", import.meta.url);
 const TABLE_HEAD = "| rejected | with | why |\n|---|---|---|\n";
 
 /** A row of the table. It explains the rejection of each of its features in each of its circumstances. */
@@ -103,5 +103,5 @@ function updatePage(): void {
   if (written === page) return;
 
   writeFileSync(PAGE, written);
-  assert.fail("the table in docs/calls.md was stale, and is written now; commit it");
+  assert.fail("the table in docs/reference/calls.md was stale, and is written now; commit it");
 }
