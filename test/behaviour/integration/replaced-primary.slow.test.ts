@@ -1,5 +1,5 @@
 // A primary hangs, and its address moves to a new server. The old connection is never closed, so an application's
-// client must give it up by itself. This runs the examples of docs/redis.md, whose settings make it do so.
+// client must give it up by itself. This runs the examples of docs/reference/stores.md, whose settings make it do so.
 
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
@@ -13,7 +13,7 @@ import { Scene } from "../store-faults/scene.ts";
 
 /** Runs the example that imports a package, and returns its client and its store. */
 function runExample(packageName: string, port: number) {
-  const { code } = codeBlocks("docs/redis.md").find((block) =>
+  const { code } = codeBlocks("docs/reference/stores.md").find((block) =>
     block.code.includes(` from "${packageName}";`),
   )!;
   const body = code.replace(/^import .*/gm, "").replace("6379", `${port}`);

@@ -1,4 +1,4 @@
-// Tests the Redis clients of docs/redis-clients.md with the code of that page: Bun's, Valkey GLIDE and @upstash/redis.
+// Tests the Redis clients of docs/reference/stores.md with that page's code: Bun's, Valkey GLIDE and @upstash/redis.
 // They are installed in a temporary project without ioredis. Most tests run a limiter in another process,
 // programs/calls.mjs, and call its methods over HTTP; a fault proxy stands between it and Redis. Its policies allow 10
 // units a day, but `jobs` two permits. Its timers last 30 times as long, for a busy machine, until a test sets
@@ -28,9 +28,9 @@ import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
 const LIBRARIES = ["@upstash/redis@1.41.1", "@valkey/valkey-glide@2.5.3", "@types/bun@1.4.5"];
-const [UPSTASH, BUN_STORE, GLIDE_STORE] = codeBlocks("docs/redis-clients.md").map(
-  ({ code }) => code,
-) as [string, string, string];
+const [UPSTASH, BUN_STORE, GLIDE_STORE] = codeBlocks("docs/reference/stores.md")
+  .filter(({ flags }) => "test" in flags)
+  .map(({ code }) => code) as [string, string, string];
 /** The page shows a whole Worker for Upstash. This is only its store. */
 const UPSTASH_STORE = `import { Redis } from "@upstash/redis";
   import { redisStore } from "tidegate/redis";

@@ -1,4 +1,4 @@
-// docs/redis.md has a table of the commands that an idle process sends to Redis in a month. For each row, a test starts
+// docs/reference/stores.md has a table of the commands that an idle process sends to Redis in a month. For each row, a test starts
 // that process, counts its commands for a minute, and projects them to a month. The result may be at most 10% above the
 // page's figure. A busy machine only lowers the counts.
 
@@ -44,7 +44,7 @@ const SET_UPS: Record<string, (url: string) => Promise<{ stop(): Promise<void> }
 /** Returns the millions of commands a month that the page states: those sent, and those with the scripts' own. */
 function statedMillions(name: string) {
   const row = new RegExp(`^\\| ${name}.*?\\| (\\d+) \\| (\\d+)`, "m");
-  const [, sent, withScripts] = row.exec(read("docs/redis.md"))!;
+  const [, sent, withScripts] = row.exec(read("docs/reference/stores.md"))!;
   return { sent: Number(sent), withScripts: Number(withScripts) };
 }
 

@@ -1,4 +1,4 @@
-// The servers and proxies that docs/redis.md lists. Each must pass two groups of assertions: `assertExact`, that
+// The servers and proxies that docs/reference/stores.md lists. Each must pass two groups of assertions: `assertExact`, that
 // concurrent checks get exactly their limit, and `assertShared`, for all else that nodes keep in Redis. The proxies
 // spread keys over three shared servers, with or without regard for hash tags, the {part} of a key that keeps related
 // keys together. Each use of a server gets a new prefix for its keys.
@@ -210,7 +210,7 @@ for (const [name, bin] of STORES) {
     assert.deepEqual(await assertExact(context, { url }), []);
     await assertShared(context, url);
 
-    const page = readFileSync(new URL("../../../docs/redis.md", import.meta.url), "utf8");
+    const page = readFileSync(new URL("../../../docs/reference/stores.md", import.meta.url), "utf8");
     assert.ok(page.includes(/=(\d+\.\d+)/.exec(name)![1]!));
   });
 }

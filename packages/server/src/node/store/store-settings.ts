@@ -73,7 +73,7 @@ const redisEntries = {
   }),
   passwordFile: optional(fileName("the path of a file", { asWritten: false }), {
     description:
-      "a file with [a password that changes](redis.md#a-password-that-changes), read for each connection",
+      "a file with [a password that changes](reference/stores.md#a-password-that-changes), read for each connection",
   }),
   tls: optional(section(tlsEntries, "{ ca: ca.pem }")),
 };
