@@ -18,19 +18,10 @@ export interface Benchmark {
   readonly name: string;
   /** File in docs/measurements with a place for the tables. Default: they join docs/measurements/tables.md. */
   readonly page?: string;
-  /** A short form of the tables, for its place in a guide. It is written whenever `page` is. */
-  readonly excerpt?: Excerpt;
   /** Runs the benchmark. A long one yields its tables one by one, so that they are printed at once. */
   run(effort: Effort): Promise<readonly Section[]> | AsyncIterable<Section>;
   /** Turns the tables of `run` into parts of docs/benchmarks.md. */
   answer?(sections: readonly Section[]): readonly Answer[];
-}
-
-/** Figures of a benchmark in a handwritten guide. */
-interface Excerpt {
-  /** Path of the guide, from the repository's root. */
-  readonly path: string;
-  format(sections: readonly Section[]): string;
 }
 
 /** A question of users, and its answer. The text must be true for any figures. */

@@ -49,7 +49,6 @@ for (const benchmark of chosen) {
   // Not the commit, because a rebase would remove it from the history.
   writeTables(HERE, benchmark, `A separate run, on ${day}: ${machine}.`, sections);
   console.log(`docs/measurements/${benchmark.page} is written.`);
-  if (benchmark.excerpt) console.log(`Its table in ${benchmark.excerpt.path} is written too.`);
 }
 // A benchmark that failed may have left processes, which end with this one.
 process.exit();

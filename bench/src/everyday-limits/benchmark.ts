@@ -2,8 +2,7 @@
 
 import type { Benchmark } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
-import { table } from "../report/markdown.ts";
-import { type Bound, figure, type Measurement, type Section } from "../report/section.ts";
+import type { Bound, Measurement, Section } from "../report/section.ts";
 import { LONG_POLICIES, POLICIES, QUARTER_HOUR, SMALL_DAILY } from "./policies.ts";
 import { measureRedisTime } from "./redis-time.ts";
 import {
@@ -69,7 +68,6 @@ export const everydayLimitsBenchmark: Benchmark = {
     yield await simulateOtherConditions(trace);
     yield await measureRedisTime();
   },
-  excerpt: { path: "docs/coordination.md", format: formatSavings },
 };
 
 async function simulatePolicies(workload: Workload): Promise<Measurement[]> {
@@ -110,18 +108,4 @@ function boundLongPolicies(title: string, maxByColumn: Readonly<Record<string, n
       return { title: `${title}, ${contender}: ${column}`, contender, column, atMost };
     }),
   );
-}
-
-/** Returns the table for users: the share of key updates that each policy saves. */
-function formatSavings(sections: readonly Section[]): string {
-  const titles = [TRACE, NEW_NODES, WORDPRESS, BUSY_USERS];
-  const shown = sections.filter(({ title }) => titles.includes(title));
-  const head = ["limits", ...shown.map(({ title }) => title.toLowerCase())];
-
-  const rows = Object.keys(POLICIES).map((policy) => {
-    const savings = shown.map((section) => 1 - figure(section, policy, UPDATES).value);
-    // Round down, so that 100 % means that no update is left.
-    return [policy, ...savings.map((saving) => `${Math.floor(100 * saving)} %`)];
-  });
-  return table(head, rows);
 }

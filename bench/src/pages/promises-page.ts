@@ -70,8 +70,8 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
     title: "Gossip keeps its bounds if the network splits",
     text:
       "With `gossip`, nodes exchange their counts directly, without Redis. A simulator splits the network and " +
-      "kills a node. It checks that no key exceeds its [bound](bounds.md#gossip), and that the nodes recover. " +
-      "None of these checks may fail. See [the test](gossip.md#in-the-simulator).\n\n" +
+      "kills a node. It checks that no key exceeds its [bound](../reference/bounds.md#gossip), and that the " +
+      "nodes recover. None of these checks may fail. See [the test](gossip.md#in-the-simulator).\n\n" +
       "The nodes exchange their counts every 100 ms or every 1000 ms, under each value of the setting " +
       "`partition`. With `full`, each side of the split allows the whole limit. With `share`, the sides divide " +
       "the limit between them.",

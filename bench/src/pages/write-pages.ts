@@ -17,9 +17,8 @@ const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
 /** Checks that the handwritten pages have their places, before a run takes its time. @throws if one is missing. */
 export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
   requireGroups(benchmarks);
-  for (const { name, page, excerpt } of benchmarks) {
+  for (const { name, page } of benchmarks) {
     if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
-    if (excerpt !== undefined) withPart(root, excerpt.path, name, "");
   }
 }
 
@@ -49,10 +48,10 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
   }
 }
 
-/** Writes the tables of a benchmark to their place in its handwritten page, and its excerpt to its guide. */
+/** Writes the tables of a benchmark to their place in its handwritten page. */
 export function writeTables(
   root: string,
-  { name, page, excerpt }: Benchmark,
+  { name, page }: Benchmark,
   origin: string,
   sections: readonly Section[],
   formatVerdicts = foldVerdicts,
@@ -61,10 +60,6 @@ export function writeTables(
   const tables = sections.map((section) => sectionToMarkdown(section, formatVerdicts));
   const text = [origin, ...tables].join("\n\n");
   write(root, path, withPart(root, path, name, text));
-
-  if (excerpt !== undefined) {
-    write(root, excerpt.path, withPart(root, excerpt.path, name, excerpt.format(sections)));
-  }
 }
 
 function withPart(root: string, path: string, name: string, text: string): string {

@@ -1,6 +1,6 @@
 // Runs a history of draw-credit-history.ts under "hybrid", where a node may allow requests on credit, before the store
 // has counted them. No model can predict such answers, so each is held against the two promises of
-// docs/measurements/bounds.md: a key gets no more than its limit and its overshoot, and is denied only near its limit.
+// docs/reference/bounds.md: a key gets no more than its limit and its overshoot, and is denied only near its limit.
 
 import assert from "node:assert/strict";
 import type { PolicyOptions } from "tidegate";

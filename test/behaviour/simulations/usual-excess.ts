@@ -1,5 +1,5 @@
 // Under gossip, nodes decide alone and tell each other their counts later, so together they can exceed a limit. The
-// promised bound (docs/measurements/bounds.md) grows with the allowed units, and would still hold if nodes stopped
+// promised bound (docs/reference/bounds.md) grows with the allowed units, and would still hold if nodes stopped
 // reporting early or thinning their traffic. So this file estimates a tighter bound: the excess that is usual in the
 // random scenarios. That is no promise, and a flood exceeds it.
 

@@ -1,4 +1,4 @@
-// The "bound" check: no key may exceed its limits by more than docs/measurements/bounds.md allows.
+// The "bound" check: no key may exceed its limits by more than docs/reference/bounds.md allows.
 // Each coordination has its own bound. In an outage of the store, `onStoreFailure` applies instead: "local" and "share"
 // have a bound on each node, and "allow" has none.
 

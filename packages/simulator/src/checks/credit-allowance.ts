@@ -1,6 +1,6 @@
 // The bound of credit. With credit, a node allows requests first and pays for them later, so a key can be in debt.
 // This file shares no code with the limiter, so that it can check it. These are the formulas of
-// docs/measurements/bounds.md:
+// docs/reference/bounds.md:
 //
 //   C  the limit     m  `maxOvershoot`     D  the largest debt of a key: m × C, or `minCredit` × nodes if that is more
 //

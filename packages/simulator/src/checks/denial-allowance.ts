@@ -1,6 +1,6 @@
 // A node rarely knows the exact count of a key, so it may deny a request that would have fitted. An allowance says how
 // early it may do so. It depends on which count decided the denial: the store's, the node's own, or that of gossip.
-// The rules are those of "False denials" in docs/measurements/bounds.md.
+// The rules are those of "False denials" in docs/reference/bounds.md.
 //
 //   exact        the store's count: the limit must be full. Each of the others changes some fields of this one.
 //   ├ credit     plus the debt that nodes have not paid yet

@@ -1,4 +1,4 @@
-// The bound of gossip, as docs/measurements/bounds.md states it.
+// The bound of gossip, as docs/reference/bounds.md states it.
 //
 // A node decides before it has the latest counts of its peers. The age of the oldest counts that it has is its lag.
 // So when it allows a request, its side (the node and the peers that it reaches) may exceed the limit by the units that
