@@ -198,7 +198,7 @@ describe("the search answers questions", () => {
 test("llms.txt leads to the Markdown of every page in the sidebar", async () => {
   const get = async (path: string) => (await fetch(base + path)).text();
   const text = await get("llms.txt");
-  assert.match(text, /^# Tidegate\n\n> .+\n\n## Start\n/);
+  assert.match(text, /^# Tidegate\n\n> .+\n\n## Guide\n/);
 
   // Each page is a line "- [TITLE](PATH.md)", perhaps with ": SUMMARY".
   const links = [...text.matchAll(/^- \[.+?\]\((\S+\.md)\)(: .+)?$/gm)];
