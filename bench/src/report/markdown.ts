@@ -49,7 +49,7 @@ function verdictRow({ bound, value, unit, met }: Verdict): string[] {
 }
 
 /** Writes a table with aligned columns. */
-export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((cell, column) => {
     return Math.max(cell.length, 3, ...rows.map((row) => row[column]!.length));
   });

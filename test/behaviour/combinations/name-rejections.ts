@@ -1,5 +1,6 @@
-// Reduces the rejected tries of try-features.ts to their simplest causes, and names these as the table in docs/reference/calls.md
-// does. A try has a feature, a coordination and a frontend, and may have a second feature and a call.
+// Reduces the rejected tries of try-features.ts to their simplest causes, and names these as the table in
+// docs/reference/calls.md does. A try has a feature, a coordination and a frontend, and may have a second feature and a
+// call.
 
 import { COORDINATIONS, type Try } from "./try-features.ts";
 

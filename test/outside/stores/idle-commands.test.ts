@@ -1,6 +1,6 @@
-// docs/reference/stores.md has a table of the commands that an idle process sends to Redis in a month. For each row, a test starts
-// that process, counts its commands for a minute, and projects them to a month. The result may be at most 10% above the
-// page's figure. A busy machine only lowers the counts.
+// docs/reference/stores.md has a table of the commands that an idle process sends to Redis in a month. For each row, a
+// test starts that process, counts its commands for a minute, and projects them to a month. The result may be at most
+// 10% above the page's figure. A busy machine only lowers the counts.
 
 import assert from "node:assert/strict";
 import { createLimiter, type PolicyOptions, tokenBucket } from "tidegate";

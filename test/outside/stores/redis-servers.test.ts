@@ -1,7 +1,7 @@
-// The servers and proxies that docs/reference/stores.md lists. Each must pass two groups of assertions: `assertExact`, that
-// concurrent checks get exactly their limit, and `assertShared`, for all else that nodes keep in Redis. The proxies
-// spread keys over three shared servers, with or without regard for hash tags, the {part} of a key that keeps related
-// keys together. Each use of a server gets a new prefix for its keys.
+// The servers and proxies that docs/reference/stores.md lists. Each must pass two groups of assertions: `assertExact`,
+// that concurrent checks get exactly their limit, and `assertShared`, for all else that nodes keep in Redis. The
+// proxies spread keys over three shared servers, with or without regard for hash tags, the {part} of a key that keeps
+// related keys together. Each use of a server gets a new prefix for its keys.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -210,7 +210,8 @@ for (const [name, bin] of STORES) {
     assert.deepEqual(await assertExact(context, { url }), []);
     await assertShared(context, url);
 
-    const page = readFileSync(new URL("../../../docs/reference/stores.md", import.meta.url), "utf8");
+    const path = new URL("../../../docs/reference/stores.md", import.meta.url);
+    const page = readFileSync(path, "utf8");
     assert.ok(page.includes(/=(\d+\.\d+)/.exec(name)![1]!));
   });
 }
