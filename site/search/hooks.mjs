@@ -5,8 +5,10 @@ import { OPTIONS, termOf, WORD } from "./terms.mjs";
 
 const PAGES = 8;
 const EXCERPT = 130;
-/** A page of the reference comes first only if no other page fits nearly as well, as for the name of an option. */
-const WEIGHT_OF_REFERENCE = 0.3;
+/** A generated page comes first only if no written page fits nearly as well, as for the name of an option. */
+const WEIGHT_OF_GENERATED = 0.3;
+/** The index of the API and a folder for each package. The other pages in /reference/ are written by hand. */
+const GENERATED = /^\/reference\/(index|tidegate)/;
 
 let loading;
 
@@ -36,7 +38,7 @@ export async function onSearch(query, [shown]) {
     prefix: (term) => term.length > 5 || index.search(term).length === 0,
     weights: { prefix: 0.8, fuzzy: 0.3 },
     fuzzy: (term) => term.length > 5 && 1,
-    boostDocument: (id) => (sections[id].page.startsWith("/reference/") ? WEIGHT_OF_REFERENCE : 1),
+    boostDocument: (id) => (GENERATED.test(sections[id].page) ? WEIGHT_OF_GENERATED : 1),
   });
   const byPage = new Map();
   for (const hit of hits) {
