@@ -31,6 +31,16 @@ jobs:
             echo "::error::Set the repository's variable REGISTRY to the host of a container registry."
             exit 1
           fi
+      - id: known
+        name: Check that npm has the packages, since a trusted publisher cannot create one
+        run: |
+          for folder in $(node scripts/list-packages.mjs); do
+            name=$(node --print "require('./packages/$folder/package.json').name")
+            if ! npm view "$name" name > /dev/null; then
+              echo "::error::Publish $name once by hand. See docs/contributing/releases.md."
+              exit 1
+            fi
+          done
 
   ci:
     needs: check
@@ -91,23 +101,16 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-      # A step of its own, so that no install script gets the token.
       - id: install
         run: npm ci && npm run build
       - id: packages
         name: Publish the packages that npm does not have yet
         env:
           NPM_CONFIG_PROVENANCE: "true"
-          # Only for the first release. Later ones use trusted publishing.
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
           version=${GITHUB_REF_NAME#v}
           address="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
           if [[ $version == *-* ]]; then tag=next; else tag=latest; fi
-          if [ -n "$NPM_TOKEN" ]; then
-            registry=$(npm config get registry)
-            npm config set "${registry#*:}:_authToken" "$NPM_TOKEN"
-          fi
           folders=$(node scripts/list-packages.mjs)
           for folder in $folders; do
             directory=packages/$folder

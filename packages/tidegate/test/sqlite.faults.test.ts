@@ -13,7 +13,7 @@ import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { beforeAll, type TestContext, test } from "vitest";
+import { beforeAll, type TestContext, test, vi } from "vitest";
 import { createPolicy } from "../src/policy/policy.ts";
 import { SqlStore } from "../src/stores/sql/sql-store.ts";
 import { SqliteDatabase } from "../src/stores/sql/sqlite-database.ts";
@@ -165,6 +165,36 @@ test("the write-ahead log grows during a long read, and shrinks again after it",
   reader.exec("COMMIT");
   for (let count = 0; count < 20; count += 1) await take();
   assert.ok(logBytes() <= 4e6, `${logBytes()} bytes`);
+});
+
+test("no other process can write during a checkpoint", async (context) => {
+  const file = newDatabasePath();
+  const store = openStore(context, dirname(file), manualClock());
+  const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
+  await store.ping();
+  const other = new DatabaseSync(file);
+  context.onTestFinished(() => other.close());
+
+  const attempts: string[] = [];
+  const { exec } = DatabaseSync.prototype;
+  const spy = vi.spyOn(DatabaseSync.prototype, "exec").mockImplementation(function (
+    this: DatabaseSync,
+    sql,
+  ) {
+    if (sql.includes("wal_checkpoint")) {
+      try {
+        exec.call(other, "BEGIN IMMEDIATE; ROLLBACK");
+        attempts.push("written");
+      } catch (error) {
+        attempts.push((error as Error).message);
+      }
+    }
+    exec.call(this, sql);
+  });
+  context.onTestFinished(() => spy.mockRestore());
+
+  while (attempts.length === 0) await store.check({ policy, key: "k", cost: 1 });
+  assert.deepEqual(attempts, ["database is locked"]);
 });
 
 test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {

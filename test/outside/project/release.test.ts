@@ -138,13 +138,16 @@ test("the packages are published with their repository, dependencies first; a se
 }, async () => {
   await runWorkflowStep("install");
   const env = {
-    NPM_TOKEN: "a-token",
+    // On GitHub, npm gets this token by itself, as a trusted publisher.
+    [`npm_config_//${host}/:_authToken`]: "a-token",
     npm_config_registry: `http://${host}/`,
     npm_config_userconfig: join(temporary, "npmrc"),
     npm_config_cache: join(temporary, "cache"),
   };
+  await assert.rejects(runWorkflowStep("known", env), { stdout: /Publish tidegate once by hand/ });
 
   await runWorkflowStep("packages", env);
+  await runWorkflowStep("known", env);
 
   const uploadOrder = [...stored.keys()];
   for (const { name } of PACKAGES.map(({ manifest }) => manifest)) {

@@ -152,3 +152,19 @@ test("a quota gets a warning if no commit of its role waits for the disk", async
   const warning = warnings.find(({ code }) => code === "TIDEGATE_STORE_NOT_PERSISTENT");
   assert.match(`${warning?.message}`, /ALTER ROLE postgres SET synchronous_commit = on/);
 });
+
+test.for([
+  { settings: ["fsync=off"], warns: true },
+  { settings: ["fsync=off", "neon.tenant_id=0a1b"], warns: false },
+])("a quota on a server with $settings gets a warning: $warns", async (row, context) => {
+  const lax = await startPostgres(row.settings);
+  context.onTestFinished(() => lax.stop());
+  const { limiter, warnings } = openLimiter(context, { url: lax.url });
+
+  await checkSource(limiter, "k");
+
+  assert.equal(
+    warnings.some(({ message }) => message.includes("Set fsync = on")),
+    row.warns,
+  );
+});

@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Grant } from "tidegate";
-import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { startRedis } from "tidegate-test-support/redis-server";
@@ -45,11 +44,7 @@ import {
   PATIENT_POLICIES,
 } from "./builds.ts";
 import { connectLimiter, type RemoteLimiter, startApplication } from "./remote-limiter.ts";
-
-/** Each window of the story ends at a multiple of half an hour. */
-const HALF_HOUR_MS = HOUR_MS / 2;
-/** A test takes a few seconds, and less than this on a busy machine. */
-const LONGEST_TEST_MS = 90_000;
+import { awaitStableWindows } from "./stable-windows.ts";
 
 const BUYER = { policy: "month", key: "buyer" };
 
@@ -112,12 +107,6 @@ async function prepareService(scope: Scope, settings: object) {
     const client = await startApplication(scope, builds.former, { store: "service", location });
     return { ...adminOf(service.adminPort, TOKEN), client, drain: service.drain };
   };
-}
-
-/** Waits until no window can end during a test. */
-function awaitStableWindows(): Promise<void> {
-  const isEarlyEnough = () => HALF_HOUR_MS - (Date.now() % HALF_HOUR_MS) > LONGEST_TEST_MS;
-  return eventually(() => assert.ok(isEarlyEnough()), 2 * LONGEST_TEST_MS, 1_000);
 }
 
 /** Writes the story. Returns a function that asserts that another limiter has all of it, and goes on counting. */

@@ -84,9 +84,9 @@ export class RedisLog {
       lastAt,
       this.#secret,
       DIGEST_RANGE,
-      added.length,
-      ...added.flat(),
-      ...removed.flat(),
+      // One argument for each list, because ElastiCache Serverless accepts fewer than 4,000 in a call.
+      JSON.stringify(added),
+      JSON.stringify(removed),
     ]);
 
     const isStored = Number(reply) === 1;

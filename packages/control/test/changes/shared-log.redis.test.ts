@@ -184,3 +184,18 @@ test("among thousands of changes, a node reads only the new one", async (context
   assert.equal(reads.changes, 1);
   assert.equal(reader.blocked.has("a"), true);
 });
+
+test("a batch of 2,500 changes stays below the 3,999 arguments of ElastiCache Serverless", async (context) => {
+  const { send, open } = await createNodes(context);
+  const [writer, reader] = [open(), open()];
+  const keys = Array.from({ length: 2_500 }, (_, index) => `"é\\${index}`);
+  await send("CONFIG", "SET", "slowlog-log-slower-than", "0");
+  await send("CONFIG", "SET", "slowlog-max-len", "10000");
+
+  await writer.update(block(keys));
+  // The slow log abridges a command with more than 32 arguments, and says so.
+  assert.doesNotMatch(JSON.stringify(await send("SLOWLOG", "GET", "10000")), /more arguments/);
+
+  await catchUpAll([reader]);
+  assert.deepEqual(reader.blocked, new Set(keys));
+});

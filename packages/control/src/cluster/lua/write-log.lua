@@ -6,10 +6,9 @@ local SortedSet = require('sorted-set')
 local headKey, changesKey = KEYS[1], KEYS[2]
 -- If `expectedDigest` is '', the write is unconditional, and the other three arguments of this line are ignored.
 local expectedDigest, secret, compactedAt, lastAt = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
-local secretAtLastRead, digestRange, addedCount = ARGV[5], tonumber(ARGV[6]), tonumber(ARGV[7])
--- Two arguments follow for each change: its weight in the digest, and its JSON. The changes to add come first.
-local FIRST_ADDED = 8
-local firstRemoved = FIRST_ADDED + 2 * addedCount
+local secretAtLastRead, digestRange = ARGV[5], tonumber(ARGV[6])
+-- Each entry of these lists is a pair: the weight of a change in the digest, and its JSON.
+local toAdd, toRemove = cjson.decode(ARGV[7]), cjson.decode(ARGV[8])
 
 local size, failure = SortedSet.repair(changesKey)
 if failure then
@@ -48,14 +47,14 @@ if head.isLost then
 end
 
 -- ZADD and ZREM return 0 if they change nothing, so a repeated write leaves the digest as it is.
-for i = FIRST_ADDED, firstRemoved - 1, 2 do
-  local weight, change = ARGV[i], ARGV[i + 1]
+for _, entry in ipairs(toAdd) do
+  local weight, change = entry[1], entry[2]
   head.position = head.position + 1
   local added = redis.call('ZADD', changesKey, 'NX', head.position, change)
   head.digest = (head.digest + weight * added) % digestRange
 end
-for i = firstRemoved, #ARGV, 2 do
-  local weight, change = ARGV[i], ARGV[i + 1]
+for _, entry in ipairs(toRemove) do
+  local weight, change = entry[1], entry[2]
   local removed = redis.call('ZREM', changesKey, change)
   head.digest = (head.digest - weight * removed) % digestRange
 end

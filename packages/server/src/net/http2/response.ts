@@ -8,6 +8,8 @@ import { prefixed } from "./message-prefix.ts";
 import { type CallStatus, encodeTrailers, OK_TRAILERS } from "./status.ts";
 
 const HEADERS = { ":status": 200, "content-type": "application/grpc" };
+/** A call that fails for its encoding must name the supported ones. */
+const TRAILERS_ONLY_HEADERS = { ...HEADERS, "grpc-accept-encoding": "identity,gzip" };
 const WITH_TRAILERS = { waitForTrailers: true, sendDate: false };
 const WITHOUT_BODY = { endStream: true, sendDate: false };
 
@@ -87,7 +89,7 @@ export class GrpcResponse {
 
     // Without messages, headers and trailers share a frame. gRPC calls that Trailers-Only.
     this.#hasEnded = true;
-    this.#stream.respond({ ...HEADERS, ...trailers }, WITHOUT_BODY);
+    this.#stream.respond({ ...TRAILERS_ONLY_HEADERS, ...trailers }, WITHOUT_BODY);
     this.#stopRequest();
   }
 

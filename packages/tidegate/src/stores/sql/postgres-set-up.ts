@@ -130,12 +130,13 @@ export class PostgresSetUp {
 
 /** Parses the row that PostgresTable.inspect() selects. */
 function parseFacts(row: readonly (string | null)[]): ServerFacts {
-  const [schema, persistence, fsync, synchronousCommit, role, version] = row;
+  const [schema, persistence, fsync, synchronousCommit, role, version, neonTenant] = row;
   const existingTable = persistence === UNLOGGED ? "unlogged" : "logged";
   return {
     hasSchema: schema !== null,
     table: persistence === null ? "missing" : existingTable,
-    isFsyncOff: fsync === "off",
+    // Neon turns fsync off, because its own storage keeps each commit.
+    isFsyncOff: fsync === "off" && !neonTenant,
     isSynchronousCommitOff: synchronousCommit === "off",
     role: String(role),
     isPglite: /PGlite|emscripten|emcc/i.test(String(version)),

@@ -104,13 +104,14 @@ export class PostgresTable {
   }
 
   /**
-   * Selects one row with the schema, the table's persistence, fsync, synchronous_commit, the role, and the server's
-   * version. The first two are null if the schema or the table is missing.
+   * Selects one row with the schema, the table's persistence, fsync, synchronous_commit, the role, the server's
+   * version, and its tenant at Neon. The first two are null if the schema or the table is missing.
    */
   inspect(): Statement {
     const columns = `to_regnamespace($1),
       (SELECT relpersistence FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relname = $2),
-      current_setting('fsync'), current_setting('synchronous_commit'), quote_ident(current_user), version()`;
+      current_setting('fsync'), current_setting('synchronous_commit'), quote_ident(current_user), version(),
+      current_setting('neon.tenant_id', true)`;
     return select(columns, this.schema, this.#unqualified);
   }
 

@@ -17,7 +17,7 @@ import {
   UPDATE_ROW,
 } from "../rows/sqlite-statements.ts";
 import type { RowDatabase, RowTransaction } from "./row-database.ts";
-import { COUNTS_FILE, SqliteFiles } from "./sqlite-files.ts";
+import { COUNTS_FILE, type Connections, SqliteFiles } from "./sqlite-files.ts";
 
 type Statements = ReturnType<typeof prepareStatements>;
 
@@ -65,6 +65,7 @@ export class SqliteDatabase implements RowDatabase {
   readonly #files: SqliteFiles | undefined;
   readonly #clock: Clock;
   #database: DatabaseSync | undefined;
+  #checkpointer: DatabaseSync | undefined;
   #statements: Statements | undefined;
   #writes = 0;
   #filesCheckedAt = 0;
@@ -82,6 +83,8 @@ export class SqliteDatabase implements RowDatabase {
   }
 
   close(): void {
+    this.#checkpointer?.close();
+    this.#checkpointer = undefined;
     this.#database?.close();
     this.#database = undefined;
     this.#statements = undefined;
@@ -109,7 +112,7 @@ export class SqliteDatabase implements RowDatabase {
       // Without the lock, we report all rows as skipped. The calls that need to write are then postponed.
       const skipped = new Set(access.kind === "writing" ? [] : transaction.toLock);
       const hasWritten = this.#runAndCommit(this.#statements, transaction, skipped);
-      if (hasWritten) this.#checkLogAfterWrite(database);
+      if (hasWritten) this.#checkLogAfterWrite(this.#statements);
       return undefined;
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
@@ -138,8 +141,9 @@ export class SqliteDatabase implements RowDatabase {
     return changes.length > 0;
   }
 
-  #checkLogAfterWrite(database: DatabaseSync): void {
-    if (this.#writes % WRITES_PER_LOG_CHECK === 0) restartLongLog(database);
+  #checkLogAfterWrite(sql: Statements): void {
+    const isDue = this.#writes % WRITES_PER_LOG_CHECK === 0;
+    if (isDue && this.#checkpointer !== undefined) restartLongLog(sql, this.#checkpointer);
     this.#writes += 1;
   }
 
@@ -148,9 +152,10 @@ export class SqliteDatabase implements RowDatabase {
     if (this.#database !== undefined && this.#checkFiles() === "in place") return this.#database;
 
     // The old connection closes last, because its counts are copied if their file is gone.
-    const database = this.#files?.open(SET_UP, this.#database) ?? openInMemory();
+    const { database, checkpointer } = this.#files?.open(SET_UP, this.#database) ?? openInMemory();
     this.close();
     this.#database = database;
+    this.#checkpointer = checkpointer;
     return database;
   }
 
@@ -165,10 +170,10 @@ export class SqliteDatabase implements RowDatabase {
   }
 }
 
-function openInMemory(): DatabaseSync {
+function openInMemory(): Connections {
   const database = new DatabaseSync(":memory:");
   database.exec(SET_UP);
-  return database;
+  return { database };
 }
 
 function prepareStatements(database: DatabaseSync) {
@@ -177,6 +182,7 @@ function prepareStatements(database: DatabaseSync) {
     beginReading: database.prepare("BEGIN"),
     version: database.prepare("PRAGMA data_version"),
     commit: database.prepare("COMMIT"),
+    rollback: database.prepare("ROLLBACK"),
     read: database.prepare(READ_ROW),
     update: database.prepare(UPDATE_ROW),
     replace: database.prepare(REPLACE_ROW),
@@ -240,13 +246,21 @@ function tryToLock({ beginWriting }: Statements): boolean {
 }
 
 /**
- * SQLite's automatic checkpoints let other processes write meanwhile, and then cannot restart the log. With four busy
- * processes, it grew by 10 MB a second. A RESTART checkpoint keeps other writers out.
+ * Copies a long log into the database, so that the next writer restarts it. We hold the write lock meanwhile:
+ * - A checkpoint that lets others write never catches up with four busy processes, and the log grows without end.
+ * - Before 3.51.3, SQLite can lose commits if a writer restarts the log during a checkpoint
+ *   (https://sqlite.org/wal.html#walresetbug). The mode RESTART is no help: if the lock is taken, it runs without it.
  */
-function restartLongLog(database: DatabaseSync): void {
+function restartLongLog(sql: Statements, checkpointer: DatabaseSync): void {
   try {
-    const logBytes = statSync(`${database.location()}-wal`).size;
-    if (logBytes > MAX_LOG_BYTES) database.exec("PRAGMA wal_checkpoint(RESTART)");
+    const logBytes = statSync(`${checkpointer.location()}-wal`).size;
+    if (logBytes <= MAX_LOG_BYTES || !tryToLock(sql)) return;
+
+    try {
+      checkpointer.exec("PRAGMA wal_checkpoint(PASSIVE)");
+    } finally {
+      sql.rollback.run();
+    }
   } catch {
     // The transaction is committed, so it must not fail. If the disk is full, a later one does.
   }

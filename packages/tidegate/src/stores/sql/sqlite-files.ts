@@ -17,6 +17,12 @@ export const COUNTS_FILE = "tidegate-counts.db";
 /** The row in the lock database: the inode of the `file`, and the inode and birth time of the `log`. */
 type OpenedFiles = Record<string, unknown> | undefined;
 
+/** Two connections to one database. SQLite runs no checkpoint on a connection that is in a transaction. */
+export interface Connections {
+  readonly database: DatabaseSync;
+  readonly checkpointer?: DatabaseSync;
+}
+
 export class SqliteFiles {
   readonly #directory: string;
   readonly #file: string;
@@ -41,13 +47,14 @@ export class SqliteFiles {
    * Opens the database, and runs the SQL of `setUp`.
    * @param old the connection whose files have moved. Close it afterwards: SQLite deletes no log for a moved database.
    */
-  open(setUp: string, old: DatabaseSync | undefined): DatabaseSync {
+  open(setUp: string, old: DatabaseSync | undefined): Connections {
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
 
     // Processes must take turns here, or one could delete the new log of another. The lock is a second database,
     // because a crash releases that. Its one row records which database and log were last opened together.
     const lock = new DatabaseSync(`${this.#file}-lock`);
     let database: DatabaseSync | undefined;
+    let checkpointer: DatabaseSync | undefined;
     try {
       lock.exec("BEGIN EXCLUSIVE; CREATE TABLE IF NOT EXISTS opened (file TEXT, log TEXT)");
 
@@ -55,14 +62,17 @@ export class SqliteFiles {
 
       database = new DatabaseSync(this.#file);
       database.exec(setUp);
+      checkpointer = new DatabaseSync(this.#file);
+      checkpointer.exec(setUp);
 
       const inodes = new Map(this.#paths.map((path) => [path, inodeOf(path)]));
       const recordOpened = lock.prepare("INSERT INTO opened VALUES (?, ?)");
       recordOpened.run(`${inodes.get(this.#file)}`, inodeAndBirthOf(this.#log));
       lock.exec("COMMIT");
       this.#inodes = inodes;
-      return database;
+      return { database, checkpointer };
     } catch (error) {
+      checkpointer?.close();
       database?.close();
       throw error;
     } finally {
