@@ -37,8 +37,9 @@ export function mainPage(
     summary.join("\n"),
     `This page is written from one run of \`${command}\` on ${day}, at commit ${commit}: ${machine}.`,
     "All processes share that machine, so trust the ratios more than the rates. Contenders run in turn, over several " +
-      "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars. A ratio " +
-      "near 1 × [can change sides](measurements/variation.md) from one run to the next.",
+      "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars.",
+    "Ratios vary with the machine and the version of Node: between 0.8 and 1.3 ×, one run does not show which " +
+      "limiter is faster, and the lead with 64 concurrent checks on Redis can fall to 2 ×.",
     ...answers.flatMap(({ question, text, name, chart, section, page }) => [
       `## ${question}`,
       `${text} [Details](measurements/${page}#${anchorOf(section.title)}).`,

@@ -4,12 +4,10 @@ import type { Benchmark, Run } from "../benchmark.ts";
 import { anchorOf, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
 
 const INTRODUCTION = [
-  "This page has the figures behind the [benchmarks](../benchmarks.md), from the same run. Read that " +
-    "page for the conclusions and the machine, and use this one to look up a number.",
+  "These figures are from the same run as the [benchmarks](../benchmarks.md), which name the machine.",
   "## How to read a table",
-  "Each row is a *contender*: Tidegate in some configuration, or another rate limiter. Each runs in a " +
-    "process of its own. A *check* asks whether one request is allowed. Unless a caption says otherwise, " +
-    "the limits are so high that no check is denied.",
+  "Each row is a *contender*, which runs in a process of its own. Unless a caption says otherwise, the " +
+    "limits are so high that no check is denied.",
 ];
 
 const LEGEND = [
@@ -74,9 +72,7 @@ const GROUPS = [
   {
     title: "Memory use and start-up time",
     benchmarks: ["size", "start"],
-    text:
-      "A *key* is the thing that you limit, such as a user. Multiply its bytes by the number of your active " +
-      "keys to estimate the memory that you need.",
+    text: "To estimate your memory use, multiply the bytes of a key by the number of your active keys.",
   },
 ];
 

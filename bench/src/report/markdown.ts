@@ -28,8 +28,12 @@ export function foldVerdicts(verdicts: readonly Verdict[]): string {
   return `<details>\n${summary}\n\n${verdictsTable(verdicts)}\n\n</details>`;
 }
 
-function countMet(verdicts: readonly Verdict[]): string {
-  return `${verdicts.filter(({ met }) => met).length} of ${verdicts.length}`;
+/** Returns a text such as "1 of 3, and 1 narrowly missed". */
+export function countMet(verdicts: readonly Verdict[]): string {
+  const met = verdicts.filter(({ result }) => result === "met").length;
+  const narrow = verdicts.filter(({ result }) => result === "narrow miss").length;
+  const total = `${met} of ${verdicts.length}`;
+  return narrow === 0 ? total : `${total}, and ${narrow} narrowly missed`;
 }
 
 /** Returns the anchor of a heading. */
@@ -40,12 +44,14 @@ export function anchorOf(title: string): string {
     .replaceAll(" ", "-");
 }
 
-function verdictRow({ bound, value, unit, met }: Verdict): string[] {
+function verdictRow({ bound, value, unit, result }: Verdict): string[] {
   const { title, atLeast, atMost, tolerance } = bound;
   const sign = atLeast === atMost ? "=" : atLeast === undefined ? "≤" : "≥";
   const limit = show((atLeast ?? atMost)!, unit).replace(/\.0+\b|(\.\d*[1-9])0+\b/, "$1");
   const margin = tolerance === undefined ? "" : `, within ${100 * tolerance} %`;
-  return [title, `${sign} ${limit}${margin}`, show(value, unit), met ? "met" : "**missed**"];
+  // The row's target includes the margin, so a narrow miss meets it.
+  const outcome = result === "missed" ? "**missed**" : "met";
+  return [title, `${sign} ${limit}${margin}`, show(value, unit), outcome];
 }
 
 /** Writes a table with aligned columns. */

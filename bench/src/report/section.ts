@@ -43,7 +43,7 @@ export interface Bound {
   readonly against?: string;
   readonly atLeast?: number;
   readonly atMost?: number;
-  /** A value that exceeds `atMost` by this share still meets the bound. Default: 0. */
+  /** A value that exceeds `atMost` by up to this share is a narrow miss, which may be noise. Default: 0. */
   readonly tolerance?: number;
 }
 
@@ -69,7 +69,8 @@ export interface Verdict {
   readonly bound: Bound;
   readonly value: number;
   readonly unit: Unit;
-  readonly met: boolean;
+  /** "narrow miss" is beyond the bound, but within its tolerance. */
+  readonly result: "met" | "narrow miss" | "missed";
 }
 
 /** Compares the bounds of a section with its measurements. */
@@ -80,10 +81,15 @@ export function judge(section: Section): Verdict[] {
       against === undefined
         ? figure(section, contender, column)
         : { value: ratio(section, contender, against, column), unit: "ratio" as const };
-    const { atLeast = -Infinity, atMost = Infinity, tolerance = 0 } = bound;
-    const met = value >= atLeast && value <= atMost * (1 + tolerance);
-    return { bound, value, unit, met };
+    return { bound, value, unit, result: resultOf(value, bound) };
   });
+}
+
+function resultOf(value: number, bound: Bound): Verdict["result"] {
+  const { atLeast = -Infinity, atMost = Infinity, tolerance = 0 } = bound;
+  const isTolerable = value >= atLeast && value <= atMost * (1 + tolerance);
+  if (!isTolerable) return "missed";
+  return value <= atMost ? "met" : "narrow miss";
 }
 
 /** Returns a contender's median, or its figure in a column. */
