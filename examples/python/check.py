@@ -1,4 +1,4 @@
-"""Checks one request over gRPC: python3 check.py HOST:PORT. See docs/languages.md."""
+"""Checks one request over gRPC: python3 check.py HOST:PORT. See docs/start/service.md."""
 
 import sys
 

@@ -1,4 +1,4 @@
-// Runs the commands of docs/languages.md: they generate a client in Python, and call a service.
+// Runs the commands of docs/start/service.md: they generate a client in Python, and call a service.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -17,7 +17,9 @@ const EXAMPLES = [
   { language: "curl", output: /^\{"allowed":true.*\{"allowed":false/s },
   { language: "python", output: /^allowed, 0 left\ndenied, retry in \d{8} ms\n$/ },
 ];
-const blocks = codeBlocks("docs/languages.md").filter(({ flags }) => flags.test !== undefined);
+const blocks = codeBlocks("docs/start/service.md").filter(({ flags }) =>
+  flags.test?.endsWith("languages.test.ts"),
+);
 
 for (const [index, { language, output }] of EXAMPLES.entries()) {
   test(`the example in ${language} is allowed once, and then denied`, async (t) => {
