@@ -1,4 +1,54 @@
-# The cases that every client passes. README.md explains the steps; test/outside/clients/cases.test.ts runs them.
+# The cases that every client passes. test/outside/clients/cases.test.ts runs them.
+#
+# A case is a list of steps. A step may also have these fields:
+# - `expect` lists fields of the result, or paths such as `limits.0.used`. A string between slashes is a pattern.
+# - `times` repeats the step.
+# - `eventually` tries the step until it passes.
+#
+# The runner starts the services, and controls each client through a small program, its driver. The driver reads each
+# step as one line of JSON, such as `{"do":"check",…}`. It prints one line in return: the result, or `{"error":"the
+# message"}`. These are its steps, with their fields and results:
+#
+#   open                          url (a list), timeoutMs; optionally token, onServiceFailure, expectedClients, and the
+#                                 files ca, cert, key -> {}
+#   check, reserve, peek, refund  a request, or requests; optionally id, ttlMs -> the decision, with the service's names
+#                                 and units
+#   usage                         a request, or requests -> the usage, or a list
+#   reset, block, unblock         a request; reset may have limit and previous; block has durationMs -> {}
+#   settle                        optionally used -> settled, pending, crossed
+#   extend                        no fields -> extended
+#   schedule                      a name as job, and a request or requests; optionally maxWaitMs, ttlMs -> {}, at once
+#   job                           job -> the job's decision, or {} while it waits
+#   finish, cancel                job -> {}
+#   close                         timeoutMs -> {}, at once
+#   closed                        no fields -> whether closing has ended, as closed
+#   burst                         policy, key, count; optionally others -> allowed
+#   ping                          no fields -> {}
+#   warnings                      no fields -> their count since open, without those about overload
+#   serve                         policy; optionally cost, plan, trustProxy, ipv6Prefix, inner -> the port of an
+#                                 application
+#   release                       no fields -> {}
+#
+# - `open` replaces the previous client. `settle` and `extend` apply to the last reservation.
+# - The work of a scheduled job lasts until `finish`. After `cancel`, the job ends with an error that contains "cancel".
+# - `burst` makes `count` checks at the same time. Of these, `others` have a key of their own, and are evenly spread.
+# - `serve` starts an application behind the middleware, and `inner` is the policy of a second middleware. The route `/`
+#   returns the key of the decision, and `/fail` fails. `/hold` begins its body, and the step `release` ends it.
+#
+# The runner carries out the other steps itself. Some of them watch a special endpoint, `counted` or `gathering`.
+#
+#   service                       changes the state of the service
+#   get                           sends a request to the application
+#   keys                          tests the keys that result from X-Forwarded-For
+#   calls                         counts the checks that have reached counted
+#   sent                          returns the body of a method's last call to counted, optionally one having a word
+#   seen                          returns whether counted has had a call, a probe or a connection reset since the last
+#                                 service step
+#   scheduleMany                  schedules count jobs whose work ends at once, taking the requests in each in turn
+#   outcomes                      counts those jobs that are allowed or waiting
+#   inFlight                      bounds the number of reserve calls that gathering has held at one time
+#
+# `gathering` holds each call until the client has stopped sending, so that a slow machine gets the same count.
 
 policies:
   api: &two

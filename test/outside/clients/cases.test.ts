@@ -16,7 +16,7 @@ import { read } from "../../tidy/repository-files.ts";
 import { startAddresses, TLS_FILES } from "./addresses.ts";
 import { type Driver, type Fields, startDrivers } from "./drivers.ts";
 
-/** The first field of a step has its name and its arguments. clients/README.md describes them all. */
+/** The first field of a step has its name and its arguments. clients/cases.yaml describes them all. */
 interface Step extends Fields {
   readonly expect?: Fields;
   readonly times?: number;

@@ -1,4 +1,4 @@
-"""Drives the Python client through the steps of clients/cases.yaml, which clients/README.md describes.
+"""Drives the Python client through the steps of clients/cases.yaml, whose header describes them.
 
 It reads one step per line as JSON, and prints the result as a line. Its argument chooses what is tested: "wsgi" is
 the blocking Client with Flask, "asgi" the AsyncClient with its middleware, and "fastapi" the AsyncClient with its

@@ -1,4 +1,4 @@
-// Drives the TypeScript client through the steps of clients/cases.yaml, which clients/README.md describes.
+// Drives the TypeScript client through the steps of clients/cases.yaml, whose header describes them.
 //
 // It reads one step per line as JSON, and prints the result as a line. A step has its name in `do`, and its arguments
 // in the other fields. A step with `requests` makes its call with that list instead of a single request.

@@ -1,5 +1,5 @@
 // Driver lets the runner of clients/cases.yaml control the Go client. It reads one step from each line of its input,
-// and prints the result as a line of JSON. clients/README.md describes the steps.
+// and prints the result as a line of JSON. That file describes the steps.
 package main
 
 import (
