@@ -1,6 +1,6 @@
 // tidegate/ai charges a budget for the tokens of each call to a model. These tests compare that charge with the tokens
 // that the real llama.cpp and Ollama made, for each client library and each way in which a call can end. Most tests add
-// a row to a table, and the last one requires that docs/measurements/model-servers.md has exactly these rows.
+// a row to a table, and the last one requires that docs/reference/model-servers.md has exactly these rows.
 // TIDEGATE_WRITE_TABLES=1 writes them there.
 
 import assert from "node:assert/strict";
@@ -22,7 +22,7 @@ import {
   startOllama,
 } from "./model-servers.ts";
 
-const PAGE = new URL("../../../docs/measurements/model-servers.md", import.meta.url);
+const PAGE = new URL("../../../docs/reference/model-servers.md", import.meta.url);
 const USER = { policy: "user", key: "ada" };
 const PROMPT = "Hi";
 const messages = [{ role: "user" as const, content: PROMPT }];
