@@ -129,7 +129,7 @@ const QUESTIONS = {
   "what happens if redis is down": "failures",
   "share limits across multiple servers": "coordination",
   "can I use postgres instead of redis": "stores",
-  "migrate to Redis": "migrate-to-redis",
+  "migrate to Redis": "backup",
   timeout: "failures",
   Prisma: "stores",
   "redis down fail open": "failures",
