@@ -104,7 +104,7 @@ describe("connections that close under load", { tags: "release" }, () => {
     });
   }
 
-  // docs/envoy-gateway.md relies on this.
+  // docs/gateways.md relies on this.
   test("Envoy needs no retries if it replaces its connections itself", async (context) => {
     const node = await startTidegate(await configureWithRedis(context));
     context.onTestFinished(node.stop);

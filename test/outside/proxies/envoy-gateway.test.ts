@@ -1,6 +1,6 @@
 // Tidegate as Envoy Gateway runs it. A real Envoy asks it about each request, and an xDS server pushes the limits to
 // it; both connections have TLS. Tidegate answers each push with "accepted VERSION" or "rejected REASON". The settings
-// and the policy, which allows each user three requests, come from docs/envoy-gateway.md.
+// and the policy, which allows each user three requests, come from docs/gateways.md.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -30,7 +30,7 @@ import {
   xdsResourcesOf,
 } from "./gateway-parts.ts";
 
-const PAGE = "docs/envoy-gateway.md";
+const PAGE = "docs/gateways.md";
 const [helmValues, policy, portForward, settings] = codeBlocks(PAGE).map(({ code }) => code);
 const [{ clientSelectors, limit }] = parse(policy!).spec.rateLimit.global.rules;
 const HEADER: string = clientSelectors[0].headers[0].name;

@@ -136,7 +136,7 @@ const entries = {
   }),
   xds: optional(xdsSection, {
     description:
-      "[an xDS server that sends limits](envoy-gateway.md#settings), such as Envoy Gateway",
+      "[an xDS server that sends limits](gateways.md#xds-settings), such as Envoy Gateway",
   }),
   fileDefaults: optional(
     section({ timeout, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: deny }"),
