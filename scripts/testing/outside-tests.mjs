@@ -40,7 +40,7 @@ export const BY_CHANGE = {
   "packages/server/src/frontends/": ["clients/", "proxies/", "coming-from/envoy"],
   "packages/server/src/frontends/admin/": ["dashboard/"],
   "packages/server/src/net/": ["clients/grpc", "proxies/"],
-  "packages/server/src/node/": ["dashboard/", "project/data-steps"],
+  "packages/server/src/node/": ["dashboard/", "project/data-steps", "project/migrate-to-redis"],
   "packages/server/src/telemetry/": ["deploy/monitoring"],
   "packages/tidegate/redis-script.lua": ["project/lua"],
   "packages/control/src/cluster/lua/": ["project/lua"],
