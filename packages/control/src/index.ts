@@ -33,6 +33,7 @@ export {
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export {
+  byPrecedence,
   findReplacedLayer,
   isBlock,
   isBlockedInFileSince,

@@ -63,8 +63,9 @@ const readToken = () => sessionStorage.getItem(TOKEN_STORAGE_KEY);
 
 export const hasToken = () => readToken() !== null;
 
-/** Like signOut(), it reloads the page, so that no data of the previous caller remains. */
+/** Like signOut(), it clears the storage and reloads the page, so that no data of the previous caller remains. */
 export function signIn(token: string) {
+  sessionStorage.clear();
   sessionStorage.setItem(TOKEN_STORAGE_KEY, token);
   location.reload();
 }
@@ -80,6 +81,6 @@ export function signInByLink(): boolean {
 }
 
 export function signOut() {
-  sessionStorage.removeItem(TOKEN_STORAGE_KEY);
+  sessionStorage.clear();
   location.reload();
 }

@@ -1,9 +1,10 @@
 // Numbers, durations and times as text.
 
+// The service words its sentences with the same function, and a page shows both.
+export { formatDuration } from "../src/base/words.ts";
+
 const SECOND_MS = 1_000;
 export const MINUTE_MS = 60 * SECOND_MS;
-const HOUR_MS = 60 * MINUTE_MS;
-const DAY_MS = 24 * HOUR_MS;
 
 export const toSeconds = (iso: string) => Date.parse(iso) / SECOND_MS;
 
@@ -26,14 +27,6 @@ export function formatPercent(count: number, total: number) {
 
   const percent = (100 * count) / total;
   return percent < 1 ? "<1%" : `${Math.min(99, Math.round(percent))}%`;
-}
-
-export function formatDuration(ms: number) {
-  if (ms < SECOND_MS) return `${Math.round(ms)} ms`;
-  if (ms < 2 * MINUTE_MS) return `${Math.ceil(ms / SECOND_MS)} s`;
-  if (ms < 2 * HOUR_MS) return `${Math.round(ms / MINUTE_MS)} min`;
-  if (ms < 2 * DAY_MS) return `${Math.round(ms / HOUR_MS)} h`;
-  return `${formatExact(Math.round(ms / DAY_MS))} days`;
 }
 
 /** Formats a time in the browser's time zone. Omits the current year. */

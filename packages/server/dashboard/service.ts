@@ -19,6 +19,10 @@ export interface ChangeForm {
   readBody?: (fields: FormData) => object;
   /** Returns a line for each edited limit, or undefined while the form shows no limits. */
   describeEdits?: (fields: FormData) => string[] | undefined;
+  /** Returns true if saving would change nothing. */
+  isUnchanged?: (fields: FormData) => boolean;
+  /** Returns the ids of the limits in the request, in their order. See limit-values.ts. */
+  listSentLimits?: (fields: FormData) => number[];
 }
 
 interface Service extends PolicyList {

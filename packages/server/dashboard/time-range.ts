@@ -1,6 +1,7 @@
 // The time range of a page, in whole minutes. It is in the URL: as `last=24h`, as `from` and `to`, or as `at`, the
 // Unix time of an alert. A page without a range is live: it shows the present.
 
+import { parseDuration } from "tidegate/internal/options";
 import { MINUTE_MS } from "./format.ts";
 import { parseRoute } from "./routes.ts";
 
@@ -10,13 +11,8 @@ interface TimeRange {
   to?: string;
 }
 
-/** The values of the parameter `last`. */
-export const PRESET_MINUTES = new Map([
-  ["1h", 60],
-  ["6h", 6 * 60],
-  ["24h", 24 * 60],
-  ["7d", 7 * 24 * 60],
-]);
+/** The values of the parameter `last` that the pages offer. It accepts any duration. */
+export const PRESETS = ["1h", "6h", "24h", "7d"];
 
 /** The span of the charts on a live page. The history has steps of ten seconds for a little longer than this. */
 export const LIVE_CHART_MINUTES = 15;
@@ -29,12 +25,16 @@ export function currentRange(): TimeRange | undefined {
   if (from) return to ? { from, to } : { from };
   if (/^\d{1,11}$/.test(at)) return rangeAround(toIsoMinute(1_000 * Number(at)));
 
-  const minutes = PRESET_MINUTES.get(last);
-  return minutes === undefined ? undefined : lastMinutes(minutes);
+  try {
+    return lastMinutes(parseDuration("last", last) / MINUTE_MS);
+  } catch {
+    // The parameter is absent, or RangePicker reports it.
+    return undefined;
+  }
 }
 
 export function lastMinutes(minutes: number): TimeRange {
-  return { from: toIsoMinute(Date.now() - minutes * MINUTE_MS) };
+  return { from: toIsoMinute(Math.max(0, Date.now() - minutes * MINUTE_MS)) };
 }
 
 /** Returns the whole minutes that cover two times. */

@@ -3,6 +3,7 @@
 import type { History, PolicyHistory } from "../src/node/history-resources.ts";
 import type { PolicyTraffic } from "../src/node/reports/status-resources.ts";
 import type { Problem } from "./api.ts";
+import { listSinceFirstStart } from "./chart/bands.ts";
 import { formatDuration, formatTime, MINUTE_MS } from "./format.ts";
 import { useService } from "./service.ts";
 import { currentRange, lastMinutes } from "./time-range.ts";
@@ -65,12 +66,18 @@ export function useTrafficReport(filter: HistoryFilter = {}, liveMinutes = 60): 
     isLive: false,
     traffic: history?.policies ?? [],
     isHashed: history?.keys === "hashed",
-    isPartial: !history?.isOn || history.gaps.length > 0,
+    isPartial: !history?.isOn || history.gaps.length > 0 || mayHaveLostTraffic(history),
     caption: `Traffic ${span}`,
   };
 }
 
+/** A range that only begins before the first node started has all traffic. */
+function mayHaveLostTraffic(history: History) {
+  const periods = history.firstStartAt ? listSinceFirstStart(history) : history.unrecorded;
+  return periods.length > 0;
+}
+
 function describeStep(history: History | undefined) {
-  const step = formatDuration(history?.stepMs ?? MINUTE_MS).replace("60 s", "minute");
+  const step = formatDuration(history?.stepMs ?? MINUTE_MS).replace(/^1 m$/, "minute");
   return history?.gaps.length ? `per ${step}, partly unknown` : `per ${step}`;
 }

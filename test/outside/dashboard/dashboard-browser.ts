@@ -2,12 +2,15 @@
 // violations of the content security policy, and on any request to another host.
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
 import { ADMIN_TOKEN, AS_ADMIN } from "tidegate-test-support/admin-token";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { afterAll, beforeAll, type TestContext } from "vitest";
+import type { Service } from "../../../packages/server/src/service.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
 
 /** A key has 3 units, and none comes back during a test. Tests append settings to this text. */
 export const POLICIES = `
@@ -62,6 +65,11 @@ export async function openDashboard(
   return page;
 }
 
+/** Opens the dashboard of a node in this process, which runs on a manual clock. The browser's clock stands at `now`. */
+export function openAt(t: TestContext, { service }: { service: Service }, now: string, path = "") {
+  return openDashboard(t, { adminPort: service.addresses.admin.port }, path, now);
+}
+
 async function acceptsLocalToken(base: string): Promise<boolean> {
   const { ok } = await fetch(`${base}admin/v1/changes`, { headers: AS_ADMIN });
   return ok;
@@ -88,6 +96,27 @@ export const visit = (page: Page, path: string) => page.goto(new URL(`#/${path}`
 /** Waits for a text. */
 export const see = (within: Page | Locator, text: string | RegExp) =>
   within.getByText(text).first().waitFor();
+
+/** Returns the card with exactly this heading. */
+export const card = (page: Page, name: string) =>
+  page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
+
+/** Saves a picture of the whole page in node_modules/.cache/screenshots. */
+export const screenshot = (page: Page, name: string) =>
+  page.screenshot({
+    fullPage: true,
+    path: join(ROOT, `node_modules/.cache/screenshots/${name}.png`),
+  });
+
+/** Makes the latest chart that is drawn from now on available as `window.plot`. */
+export async function exposeNextChart(page: Page): Promise<void> {
+  // The bundle does not expose its charts. uPlot assigns `posToVal` to each new one, so a setter can capture it.
+  await page.evaluate(`void Object.defineProperty(Object.prototype, "posToVal", {
+    set(value) {
+      window.plot = Object.defineProperty(this, "posToVal", { value, writable: true });
+    },
+  })`);
+}
 
 /** Clicks the first button with exactly this name. */
 export const press = (within: Page | Locator, name: string) =>

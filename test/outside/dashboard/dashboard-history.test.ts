@@ -16,7 +16,10 @@ import { at, createClock, startRecording } from "../../../packages/control/test/
 import {
   admin,
   assertUsable,
+  card,
   check,
+  exposeNextChart,
+  openAt,
   openDashboard,
   POLICIES,
   pointAtLastStep,
@@ -32,19 +35,6 @@ extendTimeouts();
 /** The recorded day passes in steps of ten minutes. */
 const STEP_MS = 600_000;
 const STEPS_PER_DAY = 144;
-
-/** Opens the dashboard of a node that runs on a manual clock. The browser's clock stands at `now`. */
-function openAt(
-  t: TestContext,
-  node: Awaited<ReturnType<typeof startRecording>>,
-  now: string,
-  path = "",
-) {
-  return openDashboard(t, { adminPort: node.service.addresses.admin.port }, path, now);
-}
-
-const card = (page: Page, name: string) =>
-  page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
 
 /** Three nodes record a day. A key is denied at 03:00, and Redis is down from 04:00 to 04:20. Returns a new node. */
 async function recordDay(t: TestContext) {
@@ -120,7 +110,7 @@ async function inspectOutage(page: Page): Promise<void> {
   await page.getByLabel("From", { exact: true }).fill("2027-02-02T04:00");
   await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
   await press(page, "Show");
-  await see(card(page, "Events"), "for 20 min");
+  await see(card(page, "Events"), "for 20 m");
   await pointAtLastStep(page);
   await see(card(page, "Requests").locator(".u-legend"), /04:29:00 UTC$/);
 
@@ -180,7 +170,7 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
   await pointAtLastStep(page);
   await legendIs("2 Feb, 09:01:10 UTC, so far", "1", "0");
   await page.getByRole("link", { name: "1h" }).click();
-  await legendIs("Total, last 60 min", "4", "2");
+  await legendIs("Total, last 1 h", "4", "2");
   await visit(page, "key?policy=api&key=ann");
   await legendIs("About 20 s behind", "", "", "Peak", "3", "3");
 
@@ -192,17 +182,7 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
   await assertUsable(page);
 });
 
-/** Makes the latest chart that is drawn from now on available as `window.plot`. */
-async function exposeNextChart(page: Page): Promise<void> {
-  // The bundle does not expose its charts. uPlot assigns `posToVal` to each new one, so a setter can capture it.
-  await page.evaluate(`void Object.defineProperty(Object.prototype, "posToVal", {
-    set(value) {
-      window.plot = Object.defineProperty(this, "posToVal", { value, writable: true });
-    },
-  })`);
-}
-
-test("steady traffic is a level line up to now, and a bucket shows its sustained rate", async (t) => {
+test("steady traffic is a level line without a drop at its end, and a bucket shows its sustained rate", async (t) => {
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "token-bucket", capacity: 50, refill: "5/m" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);
@@ -220,7 +200,8 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
   await visit(page, "");
   await eventually(async () => {
     const [times, allowed] = await page.evaluate<number[][]>("window.plot?.data ?? []");
-    assert.deepEqual(allowed, Array(17).fill(1));
+    // The 16th point ends the 15th step. The step that has just begun is not drawn yet.
+    assert.deepEqual(allowed, [...Array(16).fill(1), null]);
     assert.equal(times![0]! * 1_000, Date.parse(at("09:00")));
     assert.equal(times!.at(-1)! * 1_000, Date.parse(timers.timestamp()));
   });

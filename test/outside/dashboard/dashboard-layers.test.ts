@@ -6,14 +6,21 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startDashboard } from "tidegate-test-support/tidegate-process";
 import { type TestContext, test } from "vitest";
 import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
-import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
+import {
+  assertUsable,
+  openDashboard,
+  press,
+  save,
+  screenshot,
+  see,
+  visit,
+} from "./dashboard-browser.ts";
 
 /** Answers each key on its input with the key's limit, which is 0 if it is blocked. */
 const APPLICATION = `
@@ -50,9 +57,6 @@ function startApplication(t: TestContext, url: string) {
   };
 }
 
-const screenshot = (page: Page, name: string) =>
-  page.screenshot({ path: join(ROOT, `node_modules/.cache/screenshots/layers-${name}.png`) });
-
 test("a customer's plan, limits and blocks stay apart through restarts", async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
@@ -75,7 +79,7 @@ test("a customer's plan, limits and blocks stay apart through restarts", async (
   await page.getByLabel("Capacity").fill("10");
   await page.getByLabel("Ends after").fill("never");
   await see(page, "capacity 20 → 10");
-  await screenshot(page, "add");
+  await screenshot(page, "layers-add");
   await assertUsable(page);
   await save(page);
   await expectAcrossRestart(10);
@@ -86,7 +90,7 @@ test("a customer's plan, limits and blocks stay apart through restarts", async (
   await page.getByLabel("Ends after").fill("2h");
   await save(page);
   await see(page, /then the key returns to #2: burst of 10/);
-  await screenshot(page, "raised");
+  await screenshot(page, "layers-raised");
   await expectAcrossRestart(50);
 
   await press(page, "Block");
@@ -103,7 +107,13 @@ test("a customer's plan, limits and blocks stay apart through restarts", async (
 
   await visit(page, "key?policy=api&key=org7:ada");
   await see(page, "org7:*");
-  await screenshot(page, "blocked");
+  await screenshot(page, "layers-blocked");
+
+  await visit(page, "policy?name=api");
+  await press(page, "Add override");
+  await page.getByLabel("Key, pattern").fill("org7:ada");
+  await eventually(async () => assert.equal(await page.getByLabel("Capacity").inputValue(), "50"));
+  await visit(page, "key?policy=api&key=org7:ada");
   await press(page, "Unblock");
   await save(page);
   await see(page, /with burst of 50/);

@@ -8,7 +8,7 @@ import type { CheckRequest, Decision, Grant } from "tidegate";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startDashboard } from "tidegate-test-support/tidegate-process";
 import { type TestContext, test } from "vitest";
-import { openDashboard, see, visit } from "./dashboard-browser.ts";
+import { openDashboard, screenshot, see, visit } from "./dashboard-browser.ts";
 
 const APPLICATION = `${import.meta.dirname}/plans-application.ts`;
 
@@ -47,6 +47,7 @@ test("the page of a key has the plan, the top-up and all used units of its last 
   async function expectPage(key: string, ...texts: (string | RegExp)[]) {
     await visit(page, `key?policy=api&key=${key}`);
     for (const text of texts) await see(page, text);
+    await screenshot(page, `plans-${key}`);
   }
 
   const ada = { key: "ada", plan: "small" };

@@ -10,7 +10,11 @@ import type { Locator } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { test } from "vitest";
-import type { OverridePage, PolicyList } from "../../../packages/server/src/node/resources.ts";
+import type {
+  ChangeList,
+  OverridePage,
+  PolicyList,
+} from "../../../packages/server/src/node/resources.ts";
 import {
   admin,
   assertUsable,
@@ -218,8 +222,10 @@ test("an override for more than one key needs a confirmation", async (t) => {
 
   await press(page, "Edit");
   await confirmation.check();
+  await page.getByLabel("Unlimited").check();
   await save(page);
-  assert.equal((await overrideOf(node)).until, until, "an edit keeps the end");
+  const [edit] = (await admin<ChangeList>(node, "changes")).changes;
+  assert.deepEqual(edit!.after, { unlimited: true, until }, "an edit keeps the end");
 });
 
 test("an override gets a plan, or limits that apply alone", async (t) => {
@@ -283,7 +289,7 @@ test("limits are edited, downloaded and reverted", async (t) => {
   await page.getByLabel("Window", { exact: true }).fill("soon");
   await press(page, "Remove");
   await submit(page);
-  await see(page.getByRole("alert"), /window.*soon/);
+  await see(page.getByRole("alert"), /^Window must be .*soon/);
 
   await page.getByLabel("Window", { exact: true }).fill("1d");
   await submit(page);
@@ -348,9 +354,13 @@ test("the form of a policy keeps every option of every algorithm", async (t) => 
     await page.reload();
     await see(page, summary);
     await press(page, "Edit limits");
+    // A form without a change is not saved, so edit one option of the first limit.
+    const option = "refill" in limits[0]! ? "refill" : "rate";
+    await page.locator(`[name="0.${option}"]`).fill("6/m");
     await save(page);
 
-    assert.deepEqual((await policyOf(node)).definition, definition);
+    const edited = definition.limits.with(0, { ...definition.limits[0]!, [option]: "6/m" });
+    assert.deepEqual((await policyOf(node)).definition, { ...definition, limits: edited });
   }
 });
 

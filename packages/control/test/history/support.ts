@@ -3,6 +3,7 @@
 // test calls `jump`. Pings and timeouts stay in real time.
 
 import assert from "node:assert/strict";
+import type { Clock } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { vi } from "vitest";
@@ -40,11 +41,12 @@ export function createClock(start: string) {
   return { timers, jump };
 }
 
-/** Starts a node on `timers`, with a function that asks for its `history`. */
+/** Starts a node on `timers`, with a function that asks for its `history`. `clock` is that of its limiter. */
 export async function startRecording(
   context: Scope,
   settings: Partial<Configuration>,
   timers: Timers,
+  clock?: Clock,
 ): Promise<
   Awaited<ReturnType<typeof startNode>> & {
     history(query?: Record<string, string>): Promise<History>;
@@ -52,7 +54,7 @@ export async function startRecording(
 > {
   // The clock of Redis does not jump along. Keep the node from reading it, or it would follow that clock.
   vi.spyOn(SharedClock.prototype, "record").mockImplementation(() => 0);
-  const node = await startNode(context, settings, { timers });
+  const node = await startNode(context, settings, clock ? { timers, clock } : { timers });
   const history = (query: Record<string, string> = {}) =>
     node.call<History>("GET", `/history?${new URLSearchParams(query)}`);
   // On a busy machine, the first connection may be too slow. That is an outage, which must end before the test goes on.

@@ -4,8 +4,9 @@
 import type { History, HistoryEvent } from "../../src/node/history-resources.ts";
 import { isFault } from "../faults.ts";
 import { toSeconds } from "../format.ts";
-import { type Column, withEstimates } from "./estimates.ts";
+import { type Band, listBands, listUnrecorded } from "./bands.ts";
 import type { Line } from "./lines.ts";
+import { type Column, withoutFalseDrop } from "./unfinished-steps.ts";
 
 /** The properties of a chart that stay the same while its data changes. */
 export interface PlotSetup {
@@ -21,8 +22,9 @@ export interface ChartData {
   end: number;
   /** For each line, the values as they were recorded. The legend shows these. */
   recorded: Column[];
-  /** The same, with estimates for the steps that the nodes are still writing. These are drawn. */
-  estimated: Column[];
+  /** The same, without the steps that the nodes are still writing. */
+  drawn: Column[];
+  bands: Band[];
   events: HistoryEvent[];
 }
 
@@ -34,7 +36,7 @@ export function computeChartData(
 ): ChartData {
   const starts = listStepStarts(history);
   // A chosen range is shown in full, and so is a history with gaps, in which an empty step need not be idle.
-  const showsAllSteps = !isLive || history.gaps.length > 0;
+  const showsAllSteps = !isLive || history.gaps.length > 0 || listUnrecorded(history).length > 0;
   const firstStep = showsAllSteps ? 0 : findFirstVisibleStep(history);
   const visibleFromSeconds = toSeconds(history.from) + (firstStep * history.stepMs) / 1_000;
 
@@ -45,17 +47,26 @@ export function computeChartData(
     stepStarts: starts.slice(firstStep),
     end: toSeconds(history.isUnfinished ? history.now : history.to),
     recorded,
-    estimated: recorded.map((column) => withEstimates(column, history)),
+    drawn: recorded.map((column) => withoutFalseDrop(column, history)),
+    bands: listBands(history),
     events: history.events.filter(
       ({ at }) => firstStep === 0 || toSeconds(at) >= visibleFromSeconds,
     ),
   };
 }
 
-function listColumns({ gaps }: History, lines: Line[], steps: number[]): Column[] {
-  // If the history has gaps, a step without any count is unknown, not zero.
-  const isUnknown = (step: number) =>
-    gaps.length > 0 && !lines.some((line) => line.kind === "counts" && line.counts[step]);
+function listColumns(history: History, lines: Line[], steps: number[]): Column[] {
+  const { gaps, unrecorded, stepMs } = history;
+  function isUnknown(step: number) {
+    const startMs = Date.parse(history.from) + step * stepMs;
+    if (
+      unrecorded.some(({ from, to }) => Date.parse(from) <= startMs && startMs < Date.parse(to))
+    ) {
+      return true;
+    }
+    // If the history has gaps, a step without any count is unknown, not zero.
+    return gaps.length > 0 && !lines.some((line) => line.kind === "counts" && line.counts[step]);
+  }
 
   return lines.map((line) => {
     if (line.kind === "limit") return steps.map(() => line.unitsPerStep);

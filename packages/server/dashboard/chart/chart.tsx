@@ -5,6 +5,7 @@ import uPlot from "uplot";
 import type { History } from "../../src/node/history-resources.ts";
 import { formatShort } from "../format.ts";
 import { currentRange } from "../time-range.ts";
+import { listBands } from "./bands.ts";
 import { type ChartData, computeChartData, type PlotSetup } from "./chart-data.ts";
 import type { Line } from "./lines.ts";
 import { createPlotOptions } from "./plot-options.ts";
@@ -21,11 +22,14 @@ interface ChartProps {
   isSmall?: boolean;
 }
 
-export function Chart({ title, history, lines, isSmall = false }: ChartProps) {
-  if (history === undefined || lines.length === 0) {
+export function Chart({ title, history, lines: givenLines, isSmall = false }: ChartProps) {
+  if (history === undefined || (givenLines.length === 0 && listBands(history).length === 0)) {
     return <p class={`empty ${isSmall ? "small-chart" : ""}`}>{explainEmptyChart(history)}</p>;
   }
 
+  // A band is drawn even if there were no requests.
+  const emptyLine: Line = { kind: "counts", label: title, tone: "muted", counts: [] };
+  const lines = givenLines.length > 0 ? givenLines : [emptyLine];
   const setup = { lines, isSmall, isUnfinished: history.isUnfinished };
   // uPlot reads its options only once, so another setup needs a new instance.
   const key = [history.isUnfinished, ...lines.map(({ label }) => label)].join();
@@ -50,7 +54,9 @@ function Plot({ title, setup, data }: { title: string; setup: PlotSetup; data: C
   });
   useLayoutEffect(() => () => plot.current?.destroy(), []);
 
-  const label = `${title}, at most: ${describePeaks(setup.lines, data)}`;
+  const bandLabels = [...new Set(data.bands.map(({ label }) => label))].join(", ");
+  const shading = bandLabels && `. Shaded: ${bandLabels}`;
+  const label = `${title}, at most: ${describePeaks(setup.lines, data)}${shading}`;
   return <div class="chart" ref={container} role="img" aria-label={label} />;
 }
 
@@ -96,14 +102,17 @@ function mountPlot(parent: HTMLElement, setup: PlotSetup, initialData: ChartData
 }
 
 /** A stepped line needs one more point to end its last step, so the last value is repeated. */
-function toAlignedData({ stepStarts, end, estimated }: ChartData): uPlot.AlignedData {
-  const columns = estimated.map((column) => [...column, column.at(-1) ?? null]);
+function toAlignedData({ stepStarts, end, drawn }: ChartData): uPlot.AlignedData {
+  const columns = drawn.map((column) => {
+    const lastStep = column.findLastIndex((value) => value !== null);
+    return column.toSpliced(lastStep + 1, 0, column[lastStep] ?? null);
+  });
   return [[...stepStarts, end], ...columns];
 }
 
-function describePeaks(lines: Line[], { estimated }: ChartData) {
+function describePeaks(lines: Line[], { drawn }: ChartData) {
   const peaks = lines.map(({ label }, index) => {
-    const values = Array.from(estimated[index] ?? [], Number);
+    const values = Array.from(drawn[index] ?? [], Number);
     return `${label} ${formatShort(Math.max(0, ...values))}`;
   });
   return peaks.join(", ");

@@ -4,7 +4,7 @@
 import { formatDuration, formatShort, formatTime } from "../format.ts";
 import { currentRange } from "../time-range.ts";
 import type { ChartData, PlotSetup } from "./chart-data.ts";
-import { LAG_SECONDS } from "./estimates.ts";
+import { LAG_SECONDS } from "./unfinished-steps.ts";
 
 /** The index of the point under the pointer, if there is one. */
 type Cursor = number | null;

@@ -72,7 +72,7 @@ export function createPlotOptions(
     axes: [TIME_AXIS, VALUE_AXIS],
     series: [timeSeries, ...lineSeries],
     hooks: {
-      drawAxes: [(plot) => drawEvents(plot, getData().events)],
+      drawAxes: [(plot) => drawEvents(plot, getData())],
       setSelect: [zoomToSelection],
     },
   };
@@ -87,7 +87,7 @@ function styleOf(line: Line): uPlot.Series {
     stroke: () => colourOf(line.tone),
     points: { show: false },
   };
-  if (uPlot.paths.stepped) style.paths = uPlot.paths.stepped({ align: 1 });
+  if (uPlot.paths.stepped) style.paths = uPlot.paths.stepped({ align: 1, alignGaps: 1 });
   return style;
 }
 

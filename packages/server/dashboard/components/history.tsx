@@ -1,6 +1,7 @@
 // The parts of a page that show its history: the choice of the time range, and the list of events.
 
 import type { History, HistoryEvent } from "../../src/node/history-resources.ts";
+import { listUnrecorded } from "../chart/bands.ts";
 import { faultsFirst, isFault } from "../faults.ts";
 import { formatDuration, formatTime, withLocalTimes } from "../format.ts";
 import { linkToRange } from "../routes.ts";
@@ -42,6 +43,9 @@ function listCaveats({ history, isLive }: TrafficReport): string[] {
 
   const caveats = history.gaps.map(withLocalTimes);
   if (!history.isOn) return [...caveats, HISTORY_OFF];
+
+  // A gap has its own sentence, which names the cause.
+  if (history.gaps.length === 0) caveats.push(...describeUnrecorded(history));
   if (isLive) return caveats;
 
   if (beginsBeforeHistory(currentRange()?.from, history)) {
@@ -50,6 +54,19 @@ function listCaveats({ history, isLive }: TrafficReport): string[] {
   if (history.keys === "hashed") caveats.push(KEYS_HASHED);
   if (history.keys === "off") caveats.push(KEYS_OFF);
   return caveats;
+}
+
+function describeUnrecorded(history: History): string[] {
+  const lengthMs = listUnrecorded(history).reduce(
+    (sum, { from, to }) => sum + Date.parse(to) - Date.parse(from),
+    0,
+  );
+  if (lengthMs === 0) return [];
+
+  const length = formatDuration(lengthMs);
+  return [
+    `Nothing is recorded for ${length} of this range: no node was running, or the history was lost.`,
+  ];
 }
 
 /** The history is kept in whole steps, so a range that begins up to one step earlier does not count. */

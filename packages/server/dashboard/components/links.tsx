@@ -16,9 +16,16 @@ export function Key({ value }: { value: string }) {
   );
 }
 
-export function KeyLink({ policy, value }: { policy: string; value: string }) {
+interface KeyLinkProps {
+  policy: string;
+  value: string;
+  /** By default, the link keeps the time range of the current page. */
+  range?: Record<string, string> | undefined;
+}
+
+export function KeyLink({ policy, value, range }: KeyLinkProps) {
   return (
-    <a class="cut" href={linkTo("key", { policy, key: value })}>
+    <a class="cut" href={linkTo("key", { policy, key: value }, range)}>
       <Key value={value} />
     </a>
   );

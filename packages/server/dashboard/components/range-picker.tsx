@@ -3,19 +3,14 @@
 import { useState } from "preact/hooks";
 import { MINUTE_MS } from "../format.ts";
 import { linkToRange, parseRoute } from "../routes.ts";
-import {
-  currentRange,
-  lastMinutes,
-  PRESET_MINUTES,
-  rangeBetween,
-  toIsoMinute,
-} from "../time-range.ts";
+import { currentRange, lastMinutes, PRESETS, rangeBetween, toIsoMinute } from "../time-range.ts";
 import { withFields } from "./form-events.ts";
 
 export function RangePicker({ noRangeLabel = "Now" }: { noRangeLabel?: string }) {
   const range = currentRange();
   const preset = parseRoute(location.hash).query.get("last");
   const isCustom = range !== undefined && !preset;
+  const choices = new Set(range && preset ? [...PRESETS, preset] : PRESETS);
 
   return (
     <div class="range">
@@ -23,7 +18,7 @@ export function RangePicker({ noRangeLabel = "Now" }: { noRangeLabel?: string })
         <a href={linkToRange({})} aria-current={range === undefined && "page"}>
           {noRangeLabel}
         </a>
-        {Array.from(PRESET_MINUTES.keys(), (last) => (
+        {Array.from(choices, (last) => (
           <a href={linkToRange({ last })} aria-current={last === preset && "page"}>
             {last}
           </a>
@@ -37,6 +32,11 @@ export function RangePicker({ noRangeLabel = "Now" }: { noRangeLabel?: string })
           <button type="submit">Show</button>
         </form>
       </details>
+      {preset && !range && (
+        <p class="bad" role="alert">
+          “{preset}” is not a time range, such as 2h. This page shows “{noRangeLabel}”.
+        </p>
+      )}
     </div>
   );
 }

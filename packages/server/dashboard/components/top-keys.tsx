@@ -2,7 +2,7 @@
 
 import { useRef } from "preact/hooks";
 import { DENIAL_WORDS } from "../../src/base/words.ts";
-import { formatExact, plural } from "../format.ts";
+import { formatDuration, formatExact, plural } from "../format.ts";
 import { Bar, Card, type Tone } from "./layout.tsx";
 import { Key, KeyLink } from "./links.tsx";
 import { Rows } from "./lists.tsx";
@@ -10,12 +10,14 @@ import { Rows } from "./lists.tsx";
 /** A longer name gets a separate line. It must not be cut, since the names of Envoy's rules differ at their ends. */
 const MAX_INLINE_POLICY_LENGTH = 20;
 
-interface RankingEntry {
+export interface RankingEntry {
   policy: string;
   key: string;
   count: number;
   /** The limit that denied most. */
   limitName?: string | undefined;
+  /** For a key that is blocked now: the remaining time, or null if the block has no end. */
+  blockedMs?: number | null;
 }
 
 interface TopKeysProps {
@@ -26,6 +28,8 @@ interface TopKeysProps {
   entries: readonly RankingEntry[];
   /** The denials of all keys, including those that are not ranked. */
   totalDenials?: number | undefined;
+  /** A sentence below the list. */
+  note?: string | undefined;
   showsPolicies?: boolean;
   /** A hash gets no link, because the page of a key needs the key itself. */
   isHashed: boolean;
@@ -37,6 +41,7 @@ export function TopKeys({
   tone,
   entries,
   totalDenials = 0,
+  note,
   showsPolicies = false,
   isHashed,
 }: TopKeysProps) {
@@ -57,10 +62,10 @@ export function TopKeys({
           {isHashed ? <Key value={key} /> : <KeyLink policy={policy} value={key} />}
           {showsPolicies && !isLongName && <span class="badge cut">{policy}</span>}
           {unit === "denials" && <DenialBadge entry={entry} />}
-          <span class="number">{formatExact(count)}</span>
+          {count > 0 && <span class="number">{formatExact(count)}</span>}
         </div>
         {showsPolicies && isLongName && <div class="badge whole">{policy}</div>}
-        <Bar share={count / maxCount} tone={tone} />
+        {count > 0 && <Bar share={count / maxCount} tone={tone} />}
       </li>
     );
   }
@@ -78,6 +83,7 @@ export function TopKeys({
       {unlisted > 0 && (
         <p class="muted">{plural(unlisted, "more denial")} for keys that are not listed.</p>
       )}
+      {note && <p class="muted">{note}</p>}
     </Card>
   );
 }
@@ -89,7 +95,9 @@ function useFrozen<T>(value: T, isFrozen: boolean): T {
   return last.current;
 }
 
-function DenialBadge({ entry: { policy, limitName } }: { entry: RankingEntry }) {
+function DenialBadge({ entry: { policy, limitName, blockedMs } }: { entry: RankingEntry }) {
+  if (blockedMs) return <span class="badge bad">blocked for {formatDuration(blockedMs)}</span>;
+  if (blockedMs === null) return <span class="badge bad">blocked</span>;
   if (!limitName) return undefined;
 
   const reason = DENIAL_WORDS.get(limitName);

@@ -6,10 +6,13 @@ import { callApi, type Problem } from "../api.ts";
 import { readText, withFields } from "../components/form-events.ts";
 import { ProblemNotice } from "../components/layout.tsx";
 import { ReachNotice } from "../components/origin.tsx";
+import { type FieldProblem, FieldProblemContext } from "../components/text-field.tsx";
 import { type ChangeForm, useService } from "../service.ts";
+import { findFieldProblem } from "./field-problems.ts";
 
 const AUTHOR_STORAGE_KEY = "tidegate-author";
 const CONFLICT_STATUS = 409;
+const UNCHANGED: Problem = { detail: "Nothing to save: change a value first." };
 
 /**
  * Some new limits cannot take over the old counts, so every key would start with a fresh limit. A PUT therefore sends
@@ -29,7 +32,7 @@ export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
   const { policies, status } = useService();
   const policy = policies.find(({ name }) => changesPolicy(form, name));
   const { dialog, close } = useModal();
-  const { submit, isSending, problem } = useSubmission(form, (change) => {
+  const { submit, isSending, problem, fieldProblem } = useSubmission(form, (change) => {
     onSaved(change);
     close();
   });
@@ -52,7 +55,9 @@ export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
     >
       <form class="stack" autocomplete="off" autocapitalize="none" onSubmit={withFields(submit)}>
         <h2 id="form-title">{form.title}</h2>
-        {form.content}
+        <FieldProblemContext.Provider value={fieldProblem}>
+          {form.content}
+        </FieldProblemContext.Provider>
         <ReachNotice code={policy?.code} />
         <AuditFields caller={status.caller} />
         <EditSummary form={form} />
@@ -94,25 +99,35 @@ function useModal() {
   return { dialog, close };
 }
 
-/** Sends the fields of a form, one request at a time. `problem` is the reason why the last one has failed. */
+/** Sends the fields of a form, one request at a time. If the last one has failed, one of the two problems is set. */
 function useSubmission(form: ChangeForm, onSaved: (change: ChangeEntry) => void) {
   const [problem, setProblem] = useState<Problem>();
+  const [fieldProblem, setFieldProblem] = useState<FieldProblem>();
   const [isSending, setSending] = useState(false);
 
   async function submit(fields: FormData) {
     if (isSending) return;
+
+    setFieldProblem(undefined);
+    if (form.isUnchanged?.(fields)) {
+      setProblem(UNCHANGED);
+      return;
+    }
 
     setSending(true);
     setProblem(undefined);
     sessionStorage.setItem(AUTHOR_STORAGE_KEY, readText(fields, "author"));
     const result = await sendChange(form, fields);
     setSending(false);
-    setProblem(result.problem);
+
+    const atField = result.problem && findFieldProblem(result.problem, form, fields);
+    if (atField) setFieldProblem(atField);
+    else setProblem(result.problem);
 
     if (result.data !== undefined) onSaved(result.data);
   }
 
-  return { submit, isSending, problem };
+  return { submit, isSending, problem, fieldProblem };
 }
 
 function sendChange({ path, method, revision, readBody }: ChangeForm, fields: FormData) {

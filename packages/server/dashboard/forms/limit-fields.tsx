@@ -4,6 +4,7 @@
 import { useRef, useState } from "preact/hooks";
 import { ALGORITHMS, MAX_LIMITS } from "tidegate/internal/options";
 import { withValue } from "../components/form-events.ts";
+import { TextField } from "../components/text-field.tsx";
 import {
   fieldName,
   type LimitOption,
@@ -146,16 +147,14 @@ function OptionField({
   }
 
   return (
-    <label>
-      {toLabel(name)}
-      <input
-        name={fieldName(id, name)}
-        defaultValue={values[name]}
-        required={required}
-        title={description}
-        placeholder={required ? `e.g. ${example}` : "optional"}
-      />
-    </label>
+    <TextField
+      label={toLabel(name)}
+      name={fieldName(id, name)}
+      defaultValue={values[name]}
+      required={required}
+      title={description}
+      placeholder={required ? `e.g. ${example}` : "optional"}
+    />
   );
 }
 

@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import type { OverrideEntry, OverridePage } from "../../src/node/resources.ts";
 import { readText, withValue } from "../components/form-events.ts";
+import { TextField } from "../components/text-field.tsx";
 import { formatTime, withLocalTimes } from "../format.ts";
 import { useService } from "../service.ts";
 import { SLOW_POLL_MS, useResource } from "../use-resource.ts";
@@ -17,11 +18,15 @@ export function ExpiryField({ existing }: { existing?: OverrideEntry | undefined
 
   return (
     <>
-      <label>
-        Ends after
-        <input name="end" required list="ends" value={text} onInput={withValue(setText)} />
-        <small>Any duration, such as 2h or 1d12h, or never</small>
-      </label>
+      <TextField
+        label="Ends after"
+        hint="Any duration, such as 2h or 1d12h, or never"
+        name="end"
+        required
+        list="ends"
+        value={text}
+        onInput={withValue(setText)}
+      />
       <datalist id="ends">
         {SUGGESTED_DURATIONS.map((value) => (
           <option value={value} />
@@ -34,9 +39,13 @@ export function ExpiryField({ existing }: { existing?: OverrideEntry | undefined
 /** Returns the members of the request for an ExpiryField. An untouched field keeps the existing end. */
 export function readExpiry(fields: FormData, existing?: OverrideEntry) {
   const text = readText(fields, "end");
-  if (text === NEVER) return {};
+  if (text.toLowerCase() === NEVER) return {};
   if (existing && text === formatExpiry(existing)) return { until: existing.until };
   return { for: text };
+}
+
+export function keepsExpiry(fields: FormData, existing: OverrideEntry) {
+  return readText(fields, "end").toLowerCase() === formatExpiry(existing).toLowerCase();
 }
 
 const formatExpiry = ({ until }: OverrideEntry) => (until ? formatTime(until) : NEVER);
@@ -54,16 +63,23 @@ export function ManyKeysWarning({ value }: { value: string }) {
   );
 }
 
+interface ReplacementWarningProps {
+  policy: string;
+  value: string;
+  /** The key's own override, if a block hides it. */
+  belowBlock: OverrideEntry | undefined;
+}
+
 /** New limits replace those of the key, unless they end first. */
-export function ReplacementWarning({ policy, value }: { policy: string; value: string }) {
+export function ReplacementWarning({ policy, value, belowBlock }: ReplacementWarningProps) {
   const { refreshKey } = useService();
   const path = `policies/${policy}/overrides?${new URLSearchParams({ key: value })}`;
   const { data } = useResource<OverridePage>(path, { refreshKey, intervalMs: SLOW_POLL_MS });
 
   // An override without an origin is from the configuration file, where it stays.
-  const replaced = data?.overrides.find(({ origin }) => origin !== undefined);
-  if (value === "" || replaced === undefined || replaced.blocked || isPlanOnly(replaced))
-    return undefined;
+  const [inForce] = data?.overrides ?? [];
+  const replaced = inForce?.blocked ? belowBlock : inForce;
+  if (value === "" || replaced?.origin === undefined || isPlanOnly(replaced)) return undefined;
 
   return (
     <p class="notice warn">

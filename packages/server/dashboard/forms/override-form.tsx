@@ -16,6 +16,7 @@ import type { Explanation } from "../../src/node/reports/explanation-resources.t
 import type { OverrideEntry } from "../../src/node/resources.ts";
 import { callApi } from "../api.ts";
 import { readText, withValue } from "../components/form-events.ts";
+import { TextField } from "../components/text-field.tsx";
 import { type ChangeForm, useService } from "../service.ts";
 import { LimitFields } from "./limit-fields.tsx";
 import {
@@ -27,6 +28,7 @@ import {
 import {
   ExpiryField,
   isPlanOnly,
+  keepsExpiry,
   ManyKeysWarning,
   ReplacementWarning,
   readExpiry,
@@ -52,6 +54,8 @@ export interface OverrideDraft {
   existing?: OverrideEntry | undefined;
   /** The index in `limits` of the limit that denies the key. */
   exceededIndex?: number | undefined;
+  /** True if an operator has blocked the key. The other members then describe the override below that block. */
+  isBlocked?: boolean;
 }
 
 /** The part of a draft from which the fields of the limits start. */
@@ -73,7 +77,8 @@ const TYPING_PAUSE_MS = 200;
 
 /** The form edits the key's own override if that has more than a plan. Otherwise it creates a new one. */
 export function draftOverride(explanation: Explanation): OverrideDraft {
-  const { policy, key, revision, override } = explanation;
+  const { policy, key, revision, override: inForce, belowBlock } = explanation;
+  const override = inForce?.blocked ? belowBlock : inForce;
   const draft = {
     policy,
     key,
@@ -82,6 +87,7 @@ export function draftOverride(explanation: Explanation): OverrideDraft {
     // An override with `only` has replaced all limits of the policy.
     baseLimits: override?.only ? [] : explanation.baseLimits,
     exceededIndex: findExceededLimit(explanation),
+    isBlocked: inForce?.blocked === true && inForce.origin !== undefined,
   };
 
   if (override === undefined) return draft;
@@ -121,17 +127,38 @@ export function overrideForm(draft: OverrideDraft): ChangeForm {
     readBody: (fields) => readOverride(fields, draft, shown),
     describeEdits: (fields) =>
       hasLimitFields(fields) ? describeLimitEdits(fields, shown.limits) : undefined,
+    isUnchanged: (fields) => isUnchanged(fields, draft, shown),
+    listSentLimits: (fields) => [...readLimitsToSave(fields, shown).keys()],
   };
+}
+
+function isUnchanged(fields: FormData, { existing }: OverrideDraft, shown: ShownLimits): boolean {
+  const effect = fields.get(FIELD.effect);
+  const plan = fields.get(FIELD.plan) || undefined;
+  const keepsLimits =
+    effect === "limits" &&
+    describeLimitEdits(fields, shown.limits).length === 0 &&
+    fields.has(FIELD.only) === Boolean(shown.existing?.only) &&
+    plan === findPreselectedPlan(shown);
+
+  // A new override needs a limit that differs. If the user has entered a key that has one, its end may still be new.
+  if (existing === undefined) return keepsLimits && shown.existing?.limits === undefined;
+
+  if (effect !== effectOf(existing) || !keepsExpiry(fields, existing)) return false;
+  if (effect === "limits") return keepsLimits;
+  return effect !== "plan" || plan === existing.plan;
 }
 
 /** Members that do not apply are undefined, so the JSON omits them. */
 function readOverride(fields: FormData, draft: OverrideDraft, shown: ShownLimits) {
   const effect = fields.get(FIELD.effect);
+  const limits = [...readLimitsToSave(fields, shown).values()];
+  const plan = fields.get(FIELD.plan) || undefined;
 
   return {
     key: draft.key ?? readText(fields, FIELD.key),
-    limits: effect === "limits" ? readLimitsToSave(fields, shown) : undefined,
-    plan: fields.get(FIELD.plan) || undefined,
+    limits: effect === "limits" && (limits.length > 0 || !plan) ? limits : undefined,
+    plan,
     only: fields.has(FIELD.only) ? true : undefined,
     unlimited: effect === "unlimited" ? true : undefined,
     blocked: effect === "blocked" ? true : undefined,
@@ -139,15 +166,15 @@ function readOverride(fields: FormData, draft: OverrideDraft, shown: ShownLimits
   };
 }
 
-/** Without `only`, the override omits the unchanged ones, so that they follow a new plan. */
+/** Returns limits by their id. Without `only`, the override omits the unchanged ones, so that they follow a new plan. */
 function readLimitsToSave(fields: FormData, { limits, baseLimits }: ShownLimits) {
   const limitsByIndex = readLimits(fields, limits);
-  if (fields.has(FIELD.only)) return [...limitsByIndex.values()];
+  if (fields.has(FIELD.only)) return limitsByIndex;
 
   const edited = [...limitsByIndex].filter(
     ([index, limit]) => describeChangedOptions(baseLimits[index], limit).length > 0,
   );
-  return edited.map(([, limit]) => limit);
+  return new Map(edited);
 }
 
 /**
@@ -158,13 +185,14 @@ function findPreselectedPlan({ existing, inheritedPlan }: ShownLimits): string |
   return existing?.pinsPlan ? existing.plan : inheritedPlan;
 }
 
-/** Returns the present limits of the key that the user has entered, or else those of the draft. */
+/** Returns the present limits of a key that the user has entered, or whose draft is a block. Else those of the draft. */
 function useLimitsOfKey(draft: OverrideDraft, key: string): ShownLimits {
   const { policy } = draft;
   const [limits, setLimits] = useState<ShownLimits>(draft);
 
   useEffect(() => {
-    if (draft.key !== undefined || key === "") return undefined;
+    const hasLimits = draft.key !== undefined && !draft.existing?.blocked;
+    if (hasLimits || key === "") return undefined;
 
     let isCancelled = false;
     const timer = window.setTimeout(async () => {
@@ -191,7 +219,7 @@ function OverrideFields({ draft, onShow }: OverrideFieldsProps) {
   const { policy, existing } = draft;
   const [key, setKey] = useState(draft.key ?? "");
   const [effect, setEffect] = useState(effectOf(existing));
-  const shown = useLimitsOfKey(draft, key.trim());
+  const shown = useLimitsOfKey(draft, key);
   onShow(shown);
   // Other limits get new fields. Otherwise the fields keep what the user has entered.
   const fieldsId = JSON.stringify([shown.limits, shown.existing?.only, findPreselectedPlan(shown)]);
@@ -203,18 +231,21 @@ function OverrideFields({ draft, onShow }: OverrideFieldsProps) {
     <>
       <TargetFacts target={draft} />
       {draft.key === undefined && (
-        <label>
-          Key, pattern or IP range
-          <input
-            name={FIELD.key}
-            required
-            placeholder="e.g. user:42, trial-* or 10.0.0.0/8"
-            onInput={withValue(setKey)}
-          />
-        </label>
+        <TextField
+          label="Key, pattern or IP range"
+          name={FIELD.key}
+          required
+          placeholder="e.g. user:42, trial-* or 10.0.0.0/8"
+          onInput={withValue((text) => setKey(text.trim()))}
+        />
       )}
       <ManyKeysWarning value={key} />
-      {!existing && effect !== "blocked" && <ReplacementWarning policy={policy} value={key} />}
+      {!existing && effect !== "blocked" && (
+        <ReplacementWarning policy={policy} value={key} belowBlock={shown.existing} />
+      )}
+      {shown.isBlocked && effect !== "blocked" && (
+        <p class="notice warn">This key stays blocked until its block ends, or you unblock it.</p>
+      )}
       <EffectChoice effect={effect} onChange={setEffect} hasPlans={plans.length > 0} />
       <ExpiryField existing={existing} />
       {effect === "limits" && <CustomLimits key={fieldsId} draft={shown} plans={plans} />}

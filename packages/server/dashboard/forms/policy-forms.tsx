@@ -38,6 +38,8 @@ export function editLimitsForm({ name, definition }: PolicyEntry, revision: numb
       base: definition,
     }),
     describeEdits: (fields) => describeLimitEdits(fields, limits),
+    isUnchanged: (fields) => describeLimitEdits(fields, limits).length === 0,
+    listSentLimits: (fields) => [...readLimits(fields, limits).keys()],
   };
 }
 

@@ -1,7 +1,6 @@
 // The form that undoes a change.
 
 import type { ChangeEntry } from "../../src/node/resources.ts";
-import { Definition } from "../components/definition.tsx";
 import { Facts } from "../components/layout.tsx";
 import { Key } from "../components/links.tsx";
 import { withLocalTimes } from "../format.ts";
@@ -12,7 +11,7 @@ export function undoForm(change: ChangeEntry, revision: number): ChangeForm {
     Policy: change.policy,
     Key: change.key && <Key value={change.key} />,
     Change: withLocalTimes(change.summary),
-    "Back to": change.before === null ? `no ${change.kind}` : <Definition value={change.before} />,
+    "Back to": change.undoSummary && withLocalTimes(change.undoSummary),
   };
 
   return {

@@ -1,7 +1,6 @@
 // The log of the changes that were made at run time, with a button to undo each.
 
 import type { ChangeEntry, ChangeList } from "../../src/node/resources.ts";
-import { Definition } from "../components/definition.tsx";
 import { FormButton } from "../components/form-button.tsx";
 import { Card, Facts, Loading, PageHead, ProblemNotice } from "../components/layout.tsx";
 import { KeyLink, PolicyLink } from "../components/links.tsx";
@@ -53,6 +52,22 @@ function renderRows({ changes, revision }: ChangeList) {
   ));
 }
 
+/** A change that adds a layer to a key has no state before it, and one that removes a layer has none after it. */
+function BeforeAndAfter({ change: { beforeSummary, afterSummary } }: { change: ChangeEntry }) {
+  if (beforeSummary === undefined && afterSummary === undefined) return undefined;
+
+  const facts = {
+    Before: withLocalTimes(beforeSummary ?? "nothing was replaced"),
+    After: withLocalTimes(afterSummary ?? "cleared"),
+  };
+  return (
+    <details>
+      <summary>Before and after</summary>
+      <Facts of={facts} />
+    </details>
+  );
+}
+
 interface ChangeRowProps {
   change: ChangeEntry;
   isUndone: boolean;
@@ -83,15 +98,7 @@ function ChangeRow({ change, isUndone, listRevision }: ChangeRowProps) {
         </div>
         <p class="lead">{withLocalTimes(change.summary)}</p>
         <Byline origin={change} />
-        <details>
-          <summary>Before and after</summary>
-          <Facts
-            of={{
-              Before: <Definition value={change.before} />,
-              After: <Definition value={change.after} />,
-            }}
-          />
-        </details>
+        <BeforeAndAfter change={change} />
       </div>
       {change.canUndo && mayChange && (
         <FormButton form={undoForm(change, listRevision)}>Undo</FormButton>

@@ -7,11 +7,14 @@ import { withFields } from "../components/form-events.ts";
 import { Bar, Card, Facts } from "../components/layout.tsx";
 import { Key } from "../components/links.tsx";
 import { Byline } from "../components/origin.tsx";
+import { TextField } from "../components/text-field.tsx";
 import { formatDuration, formatExact, formatTime, withLocalTimes } from "../format.ts";
 import { removeOverrideForm } from "../forms/key-forms.tsx";
 import { undoForm } from "../forms/undo-form.tsx";
 import { linkTo } from "../routes.ts";
 import { useMayChange } from "../service.ts";
+
+const WRONG_COST = 'Enter a whole number, or the units of this policy, such as {"tokens": 1200}.';
 
 interface CardProps {
   explanation: Explanation;
@@ -118,7 +121,10 @@ export function DenialCard({ denial }: { denial: Denial }) {
 }
 
 /** Where the explanation comes from, and a form that requests it for another cost. */
-export function SourceCard({ explanation }: CardProps) {
+export function SourceCard({
+  explanation,
+  rejectedCost,
+}: CardProps & { rejectedCost: string | undefined }) {
   const { policy, key, cost, node, revision, code, fileHash, freshness } = explanation;
 
   function applyCost(fields: FormData) {
@@ -130,15 +136,14 @@ export function SourceCard({ explanation }: CardProps) {
       <p>{withLocalTimes(freshness)}</p>
       <Facts of={{ Node: node, Revision: revision, "Policy hash": code ? undefined : fileHash }} />
       <form class="line bottom" onSubmit={withFields(applyCost)}>
-        <label class="grow">
-          Cost of the request
-          <input
-            name="cost"
-            required
-            defaultValue={JSON.stringify(cost)}
-            title='A number, or JSON: {"tokens": 1200}'
-          />
-        </label>
+        <TextField
+          label="Cost of the request"
+          name="cost"
+          required
+          defaultValue={rejectedCost ?? JSON.stringify(cost)}
+          title='A number, or JSON: {"tokens": 1200}'
+          message={rejectedCost === undefined ? undefined : WRONG_COST}
+        />
         <button type="submit">Apply</button>
       </form>
     </Card>

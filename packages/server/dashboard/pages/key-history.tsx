@@ -1,6 +1,7 @@
 // The charts on the page of a key: its requests, and the units that it took beside its tightest limit.
 
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
+import { listBands } from "../chart/bands.ts";
 import { Chart } from "../chart/chart.tsx";
 import { type LimitLine, type Line, outcomeLines } from "../chart/lines.ts";
 import { EventsCard, HistoryRange } from "../components/history.tsx";
@@ -10,8 +11,10 @@ import { LIVE_CHART_MINUTES } from "../time-range.ts";
 import { useTrafficReport } from "../traffic-report.ts";
 
 const NOT_RECORDED =
-  "This key has no history in this range: only the busiest and most denied keys are recorded. " +
-  "It may still have been denied.";
+  "Only the busiest and most denied keys are recorded, so it may still have been denied.";
+const NO_LIVE_HISTORY =
+  `This key has no history in the last ${LIVE_CHART_MINUTES} minutes. ` +
+  "Choose a longer range to see earlier denials.";
 
 export function KeyHistory({ explanation }: { explanation: Explanation }) {
   const { policy, key } = explanation;
@@ -22,14 +25,27 @@ export function KeyHistory({ explanation }: { explanation: Explanation }) {
   if (!history?.key) {
     const recordsKeys = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
     // Nodes write their history some seconds after they report their traffic.
-    const willBeRecorded = isLive && liveDenials !== undefined;
+    const willBeRecorded = history?.isUnfinished && liveDenials !== undefined;
     // If the history keeps no keys at all, or has gaps, HistoryRange explains the missing charts.
     const wasLeftOut = recordsKeys && !willBeRecorded;
+    const mayHaveUnrecordedDenials = history?.policies.some(
+      (policy) => policy.deniedWithoutKey > 0,
+    );
 
     return (
       <>
         <HistoryRange report={report} />
-        {wasLeftOut && <p class="notice accent">{NOT_RECORDED}</p>}
+        {wasLeftOut && (
+          <p class="notice accent">
+            {isLive ? NO_LIVE_HISTORY : "This key has no history in this range."}
+            {mayHaveUnrecordedDenials && ` ${NOT_RECORDED}`}
+          </p>
+        )}
+        {history && listBands(history).length > 0 && (
+          <Card title="Requests" aside={perStep}>
+            <Chart title="Requests" history={history} lines={[]} />
+          </Card>
+        )}
       </>
     );
   }

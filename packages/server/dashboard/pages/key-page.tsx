@@ -1,6 +1,7 @@
 // The page of a key. It shows the service's explanation of the key, which has its next decision and the reasons, and
 // offers the buttons that change the key.
 
+import { useEffect, useState } from "preact/hooks";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { FormButton } from "../components/form-button.tsx";
 import { Loading, PageHead, ProblemNotice, type Tone } from "../components/layout.tsx";
@@ -20,11 +21,7 @@ import { KeyHistory, useLiveDenials } from "./key-history.tsx";
 const EXPLAIN_PARAMETERS = ["policy", "key", "cost", "plan"];
 
 export function KeyPage({ query }: { query: URLSearchParams }) {
-  const { refreshKey } = useService();
-  const { data: explanation, problem } = useResource<Explanation>(
-    `explain?${toExplainQuery(query)}`,
-    { refreshKey },
-  );
+  const { explanation, problem, rejectedCost } = useExplanation(query);
 
   if (explanation === undefined) {
     return (
@@ -59,10 +56,28 @@ export function KeyPage({ query }: { query: URLSearchParams }) {
           <GrantsCard explanation={explanation} />
           <OverrideCard explanation={explanation} />
         </div>
-        <SourceCard explanation={explanation} />
+        <SourceCard explanation={explanation} rejectedCost={rejectedCost} />
       </div>
     </>
   );
+}
+
+/** If the service rejects the cost in the URL, the key is explained without it, so that the page stays. */
+function useExplanation(pageQuery: URLSearchParams) {
+  const { refreshKey } = useService();
+  const [rejectedCost, setRejectedCost] = useState<string>();
+
+  const query = toExplainQuery(pageQuery);
+  if (rejectedCost !== undefined) query.delete("cost");
+  const { data, problem } = useResource<Explanation>(`explain?${query}`, { refreshKey });
+
+  const cost = pageQuery.get("cost");
+  const isCostProblem = cost !== null && problem?.field?.startsWith("cost") === true;
+  useEffect(() => {
+    if (isCostProblem) setRejectedCost(cost);
+  }, [isCostProblem]);
+
+  return { explanation: data, problem: isCostProblem ? undefined : problem, rejectedCost };
 }
 
 /** The URL of the page has either the id of a denial, or a policy and a key. */
@@ -79,8 +94,8 @@ function ChangeButtons({ explanation }: { explanation: Explanation }) {
   const mayChange = useMayChange(explanation.policy);
   if (!mayChange) return undefined;
 
-  // For a key that an override blocks, the service gives this in the place of a limit's name.
-  const isBlocked = explanation.limitName === "blocked";
+  // A block from `blockFor` ends by itself, so an operator may want to add a longer one.
+  const isBlocked = explanation.override?.blocked;
 
   return (
     <>

@@ -92,7 +92,7 @@ function NodeTable({ group, members }: { group: string; members: ListedNode[] })
 function UnknownCells() {
   return (
     <>
-      <td>
+      <td data-label="State">
         <span class="badge warn">unknown</span>
       </td>
       <td colSpan={COLUMNS.length - COLUMNS.indexOf("Started")} class="muted">
@@ -121,14 +121,14 @@ function StatusCells({ status }: { status: NodeStatus }) {
 
   return (
     <>
-      <td>
+      <td data-label="State">
         <StateBadge readiness={status.readiness} />
       </td>
-      <td>{formatTime(status.startedAt)}</td>
-      <td>{compare("version")}</td>
-      <td>{compare("revision")}</td>
-      <td>{status.isDashboard ? "none" : hash}</td>
-      <td>
+      <td data-label="Started">{formatTime(status.startedAt)}</td>
+      <td data-label="Version">{compare("version")}</td>
+      <td data-label="Revision">{compare("revision")}</td>
+      <td data-label="Policy hash">{status.isDashboard ? "none" : hash}</td>
+      <td data-label="Store">
         <StoreDetails status={status} />
         <GossipDetails readiness={status.readiness} />
         <Problems status={status} />

@@ -1,7 +1,7 @@
 // The overview: the traffic of all policies, and the keys with the most denials.
 
 import { useState } from "preact/hooks";
-import type { ServiceStatus } from "../../src/node/reports/status-resources.ts";
+import type { BlockList, ServiceStatus } from "../../src/node/reports/status-resources.ts";
 import type { PolicyEntry } from "../../src/node/resources.ts";
 import type { Problem } from "../api.ts";
 import { Chart } from "../chart/chart.tsx";
@@ -10,13 +10,14 @@ import { EventsCard, HistoryRange } from "../components/history.tsx";
 import { Card, PageHead, ProblemNotice } from "../components/layout.tsx";
 import { PolicyLink } from "../components/links.tsx";
 import { FilterField, Rows } from "../components/lists.tsx";
-import { TopKeys } from "../components/top-keys.tsx";
+import { type RankingEntry, TopKeys } from "../components/top-keys.tsx";
 import { TrafficFigures } from "../components/traffic-figures.tsx";
 import { downloadPolicies } from "../download-policies.ts";
 import { plural } from "../format.ts";
 import { useService } from "../service.ts";
 import { LIVE_CHART_MINUTES } from "../time-range.ts";
 import { type TrafficReport, useTrafficReport } from "../traffic-report.ts";
+import { SLOW_POLL_MS, useResource } from "../use-resource.ts";
 
 const MAX_POLICIES_WITHOUT_FILTER = 6;
 
@@ -59,7 +60,7 @@ export function OverviewPage() {
       <HistoryRange report={report} />
       <TrafficFigures className="figures tiles" traffic={traffic} isPartial={isPartial} />
       <div class="split level mirrored">
-        <MostDenied report={report} />
+        {isLive ? <LimitedNow report={report} /> : <MostDenied report={report} />}
         <Card title="Requests" aside={`${perStep} · drag to zoom`}>
           <Chart title="Requests" history={history} lines={outcomeLines(history?.policies ?? [])} />
         </Card>
@@ -86,22 +87,58 @@ function describeNodes({ nodes, unknownNodes }: ServiceStatus) {
   return unknownNodes.length > 0 ? `${reporting} of ${all}` : all;
 }
 
-function MostDenied({ report: { traffic, isLive, isHashed } }: { report: TrafficReport }) {
-  const entries = traffic
-    .flatMap(({ policy, mostDenied }) => mostDenied.map((entry) => ({ ...entry, policy })))
-    .sort((a, b) => b.count - a.count);
+/** The keys that were denied in the last minute, and after them those that are still blocked from earlier denials. */
+function LimitedNow({ report }: { report: TrafficReport }) {
+  const { refreshKey } = useService();
+  const { data, problem } = useResource<BlockList>("blocks", {
+    refreshKey,
+    intervalMs: SLOW_POLL_MS,
+  });
 
+  const idOf = ({ policy, key }: { policy: string; key: string }) => `${policy} ${key}`;
+  const entries = new Map(rankDenials(report).map((entry) => [idOf(entry), entry]));
+  for (const block of data?.blocks ?? []) {
+    const entry = entries.get(idOf(block)) ?? { policy: block.policy, key: block.key, count: 0 };
+    entries.set(idOf(block), { ...entry, blockedMs: block.remainingMs });
+  }
+
+  const mayLackKeys = problem !== undefined || data?.isComplete === false;
   return (
     <TopKeys
-      title={isLive ? "Limited now" : "Most denied"}
+      title="Limited now"
       unit="denials"
       tone="bad"
-      entries={entries}
-      totalDenials={traffic.reduce((sum, { denied }) => sum + denied, 0)}
+      entries={[...entries.values()]}
+      totalDenials={countDenials(report)}
+      note={mayLackKeys ? "More keys may be blocked than are listed." : undefined}
       showsPolicies
-      isHashed={isHashed}
+      isHashed={false}
     />
   );
+}
+
+function MostDenied({ report }: { report: TrafficReport }) {
+  return (
+    <TopKeys
+      title="Most denied"
+      unit="denials"
+      tone="bad"
+      entries={rankDenials(report)}
+      totalDenials={countDenials(report)}
+      showsPolicies
+      isHashed={report.isHashed}
+    />
+  );
+}
+
+function rankDenials({ traffic }: TrafficReport): RankingEntry[] {
+  return traffic
+    .flatMap(({ policy, mostDenied }) => mostDenied.map((entry) => ({ ...entry, policy })))
+    .sort((a, b) => b.count - a.count);
+}
+
+function countDenials({ traffic }: TrafficReport) {
+  return traffic.reduce((sum, { denied }) => sum + denied, 0);
 }
 
 function PolicyCard({ policy, report }: { policy: PolicyEntry; report: TrafficReport }) {

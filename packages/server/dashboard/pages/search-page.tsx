@@ -8,11 +8,14 @@ import { Rows } from "../components/lists.tsx";
 import { plural, withLocalTimes } from "../format.ts";
 import { ReleaseButtons } from "../forms/release-buttons.tsx";
 import { useService } from "../service.ts";
-import { currentRange, LIVE_CHART_MINUTES, lastMinutes } from "../time-range.ts";
+import { currentRange, lastMinutes } from "../time-range.ts";
 import { type TrafficReport, useTrafficReport } from "../traffic-report.ts";
 import { useResource } from "../use-resource.ts";
 
 const RESULT_POLL_MS = 5_000;
+/** The range of a search on a live page. Its results and their links have the same. */
+const LIVE_MINUTES = 60;
+const LIVE_RANGE = { last: "1h" };
 
 interface Match {
   policy: string;
@@ -23,7 +26,7 @@ interface Match {
 
 export function SearchPage({ query }: { query: URLSearchParams }) {
   const text = query.get("key") ?? "";
-  const report = useTrafficReport({ search: text });
+  const report = useTrafficReport({ search: text }, LIVE_MINUTES);
   const isLoading = !report.history && !report.problem;
   const caption = report.isLive ? "Traffic of the last hour" : report.caption;
 
@@ -43,17 +46,21 @@ function MatchLists({ text, report }: { text: string; report: TrafficReport }) {
   const exactKeys = policies
     .map(({ name }) => ({ policy: name, key: text, denied: 0 }))
     .filter((match) => !matchIds.has(idOf(match)));
+  const caveat = describeMissingMatches(report, matches.length);
   const renderRow = (match: Match) => <MatchRow key={idOf(match)} match={match} />;
 
   return (
     <>
-      <Card title="Keys that contain it" aside="denied keys first; add a word to narrow the search">
-        <Rows
-          items={matches}
-          renderRow={renderRow}
-          initialCount={5}
-          emptyText="No match was recorded. Try a longer time range."
-        />
+      <Card title="Keys that contain it" aside="denied keys first">
+        {caveat && <p class="notice warn">{caveat}</p>}
+        {(matches.length > 0 || !caveat) && (
+          <Rows
+            items={matches}
+            renderRow={renderRow}
+            initialCount={5}
+            emptyText="No match was recorded. Try a longer time range."
+          />
+        )}
       </Card>
       <Card title="This exact key">
         <Rows
@@ -65,6 +72,20 @@ function MatchLists({ text, report }: { text: string; report: TrafficReport }) {
       </Card>
     </>
   );
+}
+
+/** Returns why a matching key may not be listed, if there is a reason. */
+function describeMissingMatches({ history, problem }: TrafficReport, listedCount: number) {
+  if (problem || !history?.isOn || history.gaps.length > 0) {
+    return "The search is incomplete, because the history cannot be read in full. Enter the whole key.";
+  }
+  if (history.keys !== "plain") {
+    return "The search is incomplete, because the history has no readable keys. Enter the whole key.";
+  }
+
+  const { matchCount = 0 } = history;
+  if (matchCount <= listedCount) return undefined;
+  return `${plural(matchCount, "key")} match, and only ${listedCount} are listed. Add a word to narrow the search.`;
 }
 
 /** Returns the keys of the history and of the live traffic that contain all words of the text, denied keys first. */
@@ -99,7 +120,7 @@ const idOf = ({ policy, key }: Match) => `${policy} ${key}`;
 function MatchRow({ match }: { match: Match }) {
   const { policy, key } = match;
   const { refreshKey } = useService();
-  const range = currentRange() ?? lastMinutes(LIVE_CHART_MINUTES);
+  const range = currentRange() ?? lastMinutes(LIVE_MINUTES);
   const path = `explain?${new URLSearchParams({ policy, key, ...range })}`;
   const { data: explanation, problem } = useResource<Explanation>(path, {
     refreshKey,
@@ -129,7 +150,7 @@ function ExplainedRow({ match, explanation }: { match: Match; explanation: Expla
     <li class="entry">
       <div>
         <div class="actions">
-          <KeyLink policy={policy} value={key} />
+          <KeyLink policy={policy} value={key} range={currentRange() ? undefined : LIVE_RANGE} />
           <span class="badge cut">{policy}</span>
           {decisionBadge(explanation, { wasDenied })}
         </div>

@@ -145,6 +145,12 @@ export const history = resource("History", {
       "Up to 20 keys that match `search`, with the denied ones first.",
     ),
   ),
+  matchCount: v.optional(count("The number of all keys that match `search`.")),
+  unrecorded: listOf(
+    v.strictObject({ from: time(), to: time() }),
+    "The periods of which the history has nothing, because no node was running or the history was lost. " +
+      "Their points are 0, but their traffic is unknown.",
+  ),
   events: listOf(historyEvent, "The events in the range, oldest first."),
   gaps: listOf(
     text(),

@@ -162,6 +162,11 @@ export const change = resource("Change", {
   ),
   after: v.nullable(changedValue),
   summary: text('The change in words, such as "blocked until 2027-01-31T12:00:00.000Z".'),
+  beforeSummary: v.optional(text("`before` in words. It is absent if there is nothing to show.")),
+  afterSummary: v.optional(text("`after` in words. It is absent if there is nothing to show.")),
+  undoSummary: v.optional(
+    text("If the change can be undone, the limits that would apply afterwards, in words."),
+  ),
   undoes: v.optional(text("The id of the change that this one undoes.")),
   undoesRevision: v.optional(
     count(

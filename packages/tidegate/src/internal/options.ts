@@ -56,7 +56,7 @@ export {
 
 // The keys and the other fields of requests, with their bounds.
 
-export { countedKey, ownCopy } from "../policy/counted-key.ts";
+export { countedKey, isHash, ownCopy } from "../policy/counted-key.ts";
 export type { ReserveHints, WaiterHint } from "../policy/hints.ts";
 export {
   MAX_ID_LENGTH,

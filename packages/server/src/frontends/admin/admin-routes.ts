@@ -7,7 +7,7 @@ import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { history } from "../../node/history-resources.ts";
 import { explanation } from "../../node/reports/explanation-resources.ts";
-import { serviceStatus } from "../../node/reports/status-resources.ts";
+import { blockList, serviceStatus } from "../../node/reports/status-resources.ts";
 import { batchResult, change, changeList, overridePage, policyList } from "../../node/resources.ts";
 import { reset, unblock } from "./action-routes.ts";
 import type { AdminCall } from "./admin-call.ts";
@@ -36,7 +36,7 @@ import {
   overridesQuery,
   policiesQuery,
 } from "./queries.ts";
-import { copyChanges, getStatus } from "./status-route.ts";
+import { copyChanges, getStatus, listBlocks } from "./status-route.ts";
 
 export interface AdminRoute {
   /** Its id in the OpenAPI document. */
@@ -61,6 +61,14 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       summary: "Nodes, traffic and the keys that are limited now",
       response: serviceStatus,
       answer: getStatus,
+    },
+  },
+  "/blocks": {
+    GET: {
+      name: "listBlocks",
+      summary: "The recently denied keys that are blocked now, in the policies with `blockFor`",
+      response: blockList,
+      answer: listBlocks,
     },
   },
   "/history": {

@@ -4,7 +4,8 @@ import { requestError } from "tidegate/internal/options";
 import type { Change } from "tidegate-control";
 import { inSlices, toMs } from "tidegate-control/base";
 import { readQuery } from "../../net/http/read-json.ts";
-import { findChange, showChange } from "../../node/changes/past-changes.ts";
+import { showChangeInWords } from "../../node/changes/change-states.ts";
+import { findChange } from "../../node/changes/past-changes.ts";
 import { buildUndoEdit } from "../../node/changes/undo.ts";
 import { pageOfChanges } from "../../node/reports/pages.ts";
 import type { ChangeEntry, ChangeList } from "../../node/resources.ts";
@@ -38,7 +39,7 @@ export async function listChanges(call: AdminCall): Promise<ChangeList> {
     revision,
     total: page.total,
     next: page.hasMore ? page.items.at(-1)?.id : undefined,
-    changes: page.items.map((item) => showChange(log, item)),
+    changes: page.items.map((item) => showChangeInWords(call.node, item)),
   };
 }
 

@@ -4,8 +4,8 @@
 import { countedKey, formatNumber } from "tidegate/internal/options";
 import { readKeyRecord } from "tidegate/internal/service";
 import { drawBytes } from "tidegate-control/base";
+import { showChangeInWords } from "../../node/changes/change-states.ts";
 import { toChanges } from "../../node/changes/edits.ts";
-import { showChange } from "../../node/changes/past-changes.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { ChangeEntry } from "../../node/resources.ts";
 import { findPolicy, sharedNowMs } from "./admin-call.ts";
@@ -62,7 +62,7 @@ async function recordGrant(
     const edits = existing === undefined ? [{ ...target, value: grant, ...call.by }] : [];
     return toChanges(log, edits, policies, sharedNowMs(call));
   });
-  return showChange(changes.log, changes.log.latest(target)!);
+  return showChangeInWords(call.node, changes.log.latest(target)!);
 }
 
 /** Returns the units left of the limit that a grant raises. After a downgrade, they can be fewer than the grant. */

@@ -1,7 +1,7 @@
 // The routes that answer with the status of the deployment.
 
 import { ProblemError } from "../../base/problem.ts";
-import type { ServiceStatus } from "../../node/reports/status-resources.ts";
+import type { BlockList, ServiceStatus } from "../../node/reports/status-resources.ts";
 import { type AdminCall, listReadablePolicies } from "./admin-call.ts";
 
 const HIDDEN_PROBLEM = "the configuration has a problem; an admin of all policies can read it";
@@ -29,6 +29,12 @@ export async function getStatus(call: AdminCall): Promise<ServiceStatus> {
     problems: node.problems.length === 0 ? [] : [HIDDEN_PROBLEM],
   }));
   return { ...status, nodes };
+}
+
+export async function listBlocks(call: AdminCall): Promise<BlockList> {
+  // Loaded on demand, like the history that it reads, so that the service starts sooner.
+  const { listBlockedKeys } = await import("../../node/reports/blocked-keys.ts");
+  return listBlockedKeys(call.node, listReadablePolicies(call));
 }
 
 export async function copyChanges(

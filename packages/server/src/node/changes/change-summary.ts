@@ -53,7 +53,7 @@ export function describeLayer(policies: LivePolicies, layer: Change): string {
   return `#${revision}: ${summarizeOverride(overrideSetBy(layer), policy, definition)}`;
 }
 
-function summarizeGrant({ units, limit, periodEnd, period }: Grant): string {
+export function summarizeGrant({ units, limit, periodEnd, period }: Grant): string {
   const sooner =
     period && period.end !== periodEnd ? ` (${period.end} if its period does not change)` : "";
   return `${formatNumber(units)} more for "${limit}" until ${periodEnd}${sooner}`;

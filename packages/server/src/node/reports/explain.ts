@@ -2,15 +2,11 @@
 // behind it, and the key's recent denials. It only peeks, so it changes no count.
 
 import type { Decision } from "tidegate";
-import {
-  findMisfit,
-  type LivePolicy,
-  type OverrideDefinition,
-  overrideSetBy,
-  untilOf,
-} from "tidegate-control";
-import { toIso } from "tidegate-control/base";
+import { countedKey, isHash } from "tidegate/internal/options";
+import { type Change, findMisfit, type LivePolicy } from "tidegate-control";
+import { inSlices, type Steps, toIso } from "tidegate-control/base";
 import type { History } from "../history-resources.ts";
+import type { OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { describeFreshness, describeHiddenBlock, summarizeDecision } from "./decision-words.ts";
 import { qualifyForApplication } from "./explain-code.ts";
@@ -28,11 +24,15 @@ import { showCode, showOverride } from "./policy-list.ts";
 import { describeMissingDenials, recentDenials } from "./recent-denials.ts";
 
 const PLAN_ASSUMED = "Its plan is not on record, so this assumes that its requests name none.";
+const PATTERNS_UNKNOWN =
+  "This is the hash of a long key. To include the overrides of patterns, look up the whole key.";
 
 /** The facts about a key that its decision alone does not tell. Each adds a sentence to the summary. */
 interface Remarks {
   readonly isUnused: boolean;
   readonly isPlanAssumed: boolean;
+  /** Whether a pattern may match the key, of which we have only the hash. */
+  readonly mayMissPattern: boolean;
   /** The remaining time of a block that the decision does not name. */
   readonly hiddenBlockMs: number | undefined;
   /** A frontend that uses the policy, but never builds such a key. */
@@ -40,14 +40,15 @@ interface Remarks {
 }
 
 /**
- * @param query must name a policy that exists.
+ * @param givenQuery must name a policy that exists.
  * @param history that of the key, for its denials.
  */
 export async function explain(
   node: ServiceNode,
-  query: ExplainQuery,
+  givenQuery: ExplainQuery,
   history?: History,
 ): Promise<Explanation> {
+  const query = { ...givenQuery, key: await inSlices(findWholeKey(node, givenQuery), node.timers) };
   await node.plainKeys.prepare([query]);
   const record = await findRecord(node, query);
   const request = await completeRequest(node, query, record, history);
@@ -65,8 +66,9 @@ export async function explain(
     ? "The override decides; no count is needed."
     : describeFreshness(node, decision, livePolicy.coordination);
 
-  const plan = override?.blocked ? findPlanUnderBlock(node, request) : decision.plan;
-  const limits = readLimits(node, { ...request, plan }, override);
+  const belowBlock = override?.blocked ? findBelowBlock(node, request) : undefined;
+  const plan = override?.blocked ? (belowBlock?.plan ?? request.plan) : decision.plan;
+  const limits = readLimits(node, { ...request, plan }, belowBlock ?? override);
   const outlook = buildOutlook(decision, limits.applied, record?.limits);
 
   const remarks: Remarks = {
@@ -76,6 +78,7 @@ export async function explain(
       decision.plan === undefined &&
       !overrideDecides &&
       mayRequestsNamePlan(livePolicy),
+    mayMissPattern: isHash(request.key) && !override && livePolicy.overrides.size > 0,
     misfit: findKeyMisfit(node, request),
     hiddenBlockMs: overrideDecides ? undefined : await peekHiddenBlock(node, request, decision),
   };
@@ -100,6 +103,7 @@ export async function explain(
     estimated: decision.estimated,
     blocked: blocked || undefined,
     override: shownOverride,
+    belowBlock,
     grants: listGrants(node, request),
     revision,
     fileHash,
@@ -111,22 +115,28 @@ export async function explain(
   return qualifyForApplication(node, explanation);
 }
 
-/**
- * An override that blocks a key hides its plan from the limiter. Returns the plan that is assigned to the key, by a
- * change or in the file, or else the plan that its requests name.
- */
-function findPlanUnderBlock(
-  { control, sharedClock }: ServiceNode,
-  { policy, key: givenKey, plan }: PolicyRequest,
-): string | undefined {
-  const key = control.policies.hashOverrideKey(policy, givenKey);
-  const nowMs = sharedClock.nowMs();
-  const [change] = control.changes.log.layersOf({ kind: "plan", policy, key }, nowMs);
-  const changed = change ? overrideSetBy(change) : undefined;
-  const assigned = changed ?? (control.policies.inFile(policy, key) as OverrideDefinition | null);
+/** Rankings show a long key as its hash, but its override may name the whole key. Returns that, or else the given key. */
+function* findWholeKey({ control }: ServiceNode, { policy, key }: ExplainQuery): Steps<string> {
+  if (!isHash(key)) return key;
 
-  const isInForce = assigned !== null && untilOf(assigned) > nowMs;
-  return isInForce ? (assigned.plan ?? plan) : plan;
+  for (const { options } of control.policies.byName.get(policy)!.overrides.entries()) {
+    if (options.key !== key && countedKey(options.key) === key) return options.key;
+    yield;
+  }
+  return key;
+}
+
+/** A block hides the key's plan and limits from the limiter. */
+function findBelowBlock(
+  { control: { policies }, sharedClock }: ServiceNode,
+  { policy, key }: PolicyRequest,
+): OverrideEntry | undefined {
+  const { overrides } = policies.byName.get(policy)!;
+  const below = overrides.findBelowBlocks(key, 1_000 * sharedClock.nowMs());
+  if (below === undefined) return undefined;
+
+  const change = below.layer?.change as Change | undefined;
+  return showOverride(policies, policy, below.override, { change });
 }
 
 /** Under gossip, only an override can assign a plan. */
@@ -159,10 +169,12 @@ function describePast(
   };
 }
 
-function describeRemarks({ isUnused, isPlanAssumed, hiddenBlockMs, misfit }: Remarks): string[] {
+function describeRemarks(remarks: Remarks): string[] {
+  const { isUnused, isPlanAssumed, mayMissPattern, hiddenBlockMs, misfit } = remarks;
   const sentences: string[] = [];
   if (isUnused) sentences.push("This key has no counts.");
   if (isPlanAssumed) sentences.push(PLAN_ASSUMED);
+  if (mayMissPattern) sentences.push(PATTERNS_UNKNOWN);
   if (hiddenBlockMs !== undefined) sentences.push(describeHiddenBlock(hiddenBlockMs));
   if (misfit !== undefined) sentences.push(`This key cannot come from ${misfit}.`);
   return sentences;

@@ -124,7 +124,8 @@ export const explanation = resource("Explanation", {
   definitions: listOf(
     limitData,
     "The limits that apply to this key, from which you can build an override. The `name` of each limit is " +
-      "set to its id.",
+      "set to its id. If `override` is a block, they are the limits that apply without it, and `belowBlock` " +
+      "is the override that sets them, if any.",
   ),
   baseLimits: listOf(
     limitData,
@@ -143,6 +144,7 @@ export const explanation = resource("Explanation", {
     ),
   ),
   override: v.optional(overrideEntry),
+  belowBlock: v.optional(overrideEntry),
   grants: v.optional(
     listOf(change, "The grants of the key that have not expired. It is absent if there are none."),
   ),

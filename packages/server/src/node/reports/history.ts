@@ -16,6 +16,7 @@ import { inSlices, toIso, toMs } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import { changesIn, MAX_CHANGES } from "../history/change-events.ts";
 import { findEvents } from "../history/events.ts";
+import { findUnrecorded } from "../history/unrecorded.ts";
 import type { History, HistoryEvent } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { readSteps } from "./read-steps.ts";
@@ -55,7 +56,7 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
     isUnfinished: endMs > nowMs,
   };
   if (recorder === undefined || starts.length === 0) {
-    return { ...frame, policies: [], events: [], gaps: [] };
+    return { ...frame, policies: [], unrecorded: [], events: [], gaps: [] };
   }
 
   // An event just after the start of the range may be recorded in the step before it. We read that one for its spans.
@@ -66,8 +67,9 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
     { stepMs, starts: startsWithEarlier },
     query.isShown,
   );
-  const spans = collectSpans(stored.steps, node);
-  const [_earlierStep, ...steps] = stored.steps;
+  const allSteps = stored.steps.map((step) => withoutWatcher(step, node));
+  const spans = addSpans(allSteps.flatMap((step) => step.spans));
+  const [_earlierStep, ...steps] = allSteps;
 
   const filter = { isShown: query.isShown, showsKeys: keys === "plain" };
   const changes = await inSlices(changesIn(node.control.changes.log, range, filter), timers);
@@ -83,7 +85,14 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
     timers,
   );
   const gaps = new Set([...stored.gaps, ...describeGaps(steps, changes, silent)]);
-  return { ...frame, ...traffic, firstStartAt: findFirstStart(spans), events, gaps: [...gaps] };
+  return {
+    ...frame,
+    ...traffic,
+    firstStartAt: findFirstStart(spans),
+    unrecorded: findUnrecorded(steps, { firstMs, stepMs, nowMs }),
+    events,
+    gaps: [...gaps],
+  };
 }
 
 /** The range of a query, widened to whole steps. */
@@ -96,7 +105,11 @@ interface StepGrid {
 }
 
 /** Chooses the shortest steps that are still kept, and not too many. */
-function chooseSteps(query: HistoryQuery, nowMs: number, keepMs: number): StepGrid {
+export function chooseSteps(
+  query: Pick<HistoryQuery, "fromMs" | "toMs" | "isFine">,
+  nowMs: number,
+  keepMs: number,
+): StepGrid {
   const fromMs = Math.max(query.fromMs, nowMs - keepMs);
   // The end is exclusive, so it takes one more millisecond to include the present.
   const untilMs = Math.min(query.toMs, nowMs + 1);
@@ -116,10 +129,9 @@ function chooseSteps(query: HistoryQuery, nowMs: number, keepMs: number): StepGr
 }
 
 /** A dashboard checks no requests, so its own start is no event of the traffic. */
-function collectSpans(steps: readonly Step[], { name, onlyWatches }: ServiceNode): Span[] {
+function withoutWatcher(step: Step, { name, onlyWatches }: ServiceNode): Step {
   const isOwnLifetime = (span: Span) => span.kind === "node" && span.node === name;
-  const spans = addSpans(steps.flatMap((step) => step.spans));
-  return onlyWatches ? spans.filter((span) => !isOwnLifetime(span)) : spans;
+  return onlyWatches ? { ...step, spans: step.spans.filter((span) => !isOwnLifetime(span)) } : step;
 }
 
 function findFirstStart(spans: readonly Span[]): string | undefined {

@@ -2,16 +2,14 @@
 
 import { countedKey } from "tidegate/internal/options";
 import { contextOf, findRaised } from "tidegate/internal/service";
-import { showChange } from "../changes/past-changes.ts";
+import { showChangeInWords } from "../changes/change-states.ts";
 import type { ServiceNode } from "../service-node.ts";
 import type { Explanation } from "./explanation-resources.ts";
 import type { PolicyRequest } from "./key-limits.ts";
 
 /** Returns the changes that made the grants in force; undefined if there are none. */
-export function listGrants(
-  { limiter, control }: ServiceNode,
-  request: PolicyRequest,
-): Explanation["grants"] {
+export function listGrants(node: ServiceNode, request: PolicyRequest): Explanation["grants"] {
+  const { limiter, control } = node;
   const { policy, key } = request;
   const { entries } = contextOf(limiter);
   const { log } = control.changes;
@@ -29,7 +27,7 @@ export function listGrants(
     const caveat = raisesNothing
       ? ", but it raises none of the key's limits in their present period"
       : "";
-    return { ...showChange(log, change), summary: change.summary + caveat };
+    return { ...showChangeInWords(node, change), summary: change.summary + caveat };
   });
   return grants.length > 0 ? grants : undefined;
 }

@@ -42,12 +42,13 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
   };
 }
 
+/** By default, the origin of the override is the change in force for its key. */
 export function showOverride(
   policies: LivePolicies,
   name: string,
   override: OverrideOptions,
+  { change }: { change: Change | undefined } = { change: policies.findChange(name, override.key) },
 ): OverrideEntry {
-  const change = policies.findChange(name, override.key);
   const pinsPlan = change?.kind === "override" && change.after !== null && "plan" in change.after;
   return {
     key: override.key,

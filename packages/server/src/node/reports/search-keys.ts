@@ -23,7 +23,7 @@ export function* findMatches(
   totals: readonly PolicyTally[],
   search: string,
   hashKey: (policy: string, key: string) => string,
-): Steps<History["matches"]> {
+): Steps<Pick<History, "matches" | "matchCount">> {
   const searched = search.toLowerCase().trim().split(/\s+/);
   // The account may be the whole search, which can have spaces, or one word beside an IP address.
   const asAccount = (name: string) => hashAccount(name).toLowerCase();
@@ -52,7 +52,10 @@ export function* findMatches(
   }
 
   const best = matches.sort(compareMatches).slice(0, MAX_MATCHES);
-  return best.map(({ policy, tally }) => ({ policy, ...showKey(tally) }));
+  return {
+    matches: best.map(({ policy, tally }) => ({ policy, ...showKey(tally) })),
+    matchCount: matches.length,
+  };
 }
 
 /** Denied keys come first. Among them, "ann@example.com" finds Ann before Joann, however often each was denied. */

@@ -31,7 +31,7 @@ export function* showSteps(
   { key, search }: { readonly key: string | undefined; readonly search?: string | undefined },
   recorder: Recorder,
   hashKey: (policy: string, key: string) => string,
-): Pausable<Pick<History, "policies" | "key" | "matches">> {
+): Pausable<Pick<History, "policies" | "key" | "matches" | "matchCount">> {
   const byStep = steps.map(({ tallies }) => new Map(tallies.map((tally) => [tally.policy, tally])));
   const policies = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
   const seriesOf = (policy: string): Series => byStep.map((tallies) => tallies.get(policy));
@@ -52,7 +52,7 @@ export function* showSteps(
   return {
     policies: yield* mapSteps(totals, (total) => showPolicy(total, seriesOf(total.policy), times)),
     key: keyHistory,
-    matches: search === undefined ? undefined : yield* findMatches(totals, search, hashKey),
+    ...(search === undefined ? {} : yield* findMatches(totals, search, hashKey)),
   };
 }
 

@@ -124,6 +124,22 @@ export const serviceStatus = resource("Status", {
   traffic: listOf(policyTraffic, "The traffic of each policy."),
 });
 
+export const blockList = resource("BlockList", {
+  blocks: listOf(
+    v.strictObject({
+      policy: text(),
+      key: text(),
+      remainingMs: v.nullable(count("The time until the block ends, or null if it has no end.")),
+    }),
+    "The blocked keys, with the most recently denied ones first.",
+  ),
+  isComplete: flag(
+    "False if keys may be missing: the history lacks the keys of some denials, too many keys were denied, " +
+      "or the store did not answer.",
+  ),
+});
+
+export type BlockList = v.InferOutput<typeof blockList>;
 export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
 export type NodeStatus = v.InferOutput<typeof nodeStatus>;
 export type ServiceStatus = v.InferOutput<typeof serviceStatus>;

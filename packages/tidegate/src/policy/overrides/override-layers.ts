@@ -19,7 +19,7 @@ export interface OverrideLayer {
 }
 
 /** An override, and the layer that has caused it. That is undefined if the written override applies as it is. */
-interface Outcome {
+export interface Outcome {
   readonly override: OverrideOptions;
   readonly layer: OverrideLayer | undefined;
 }

@@ -26,7 +26,12 @@ import {
   type TableEntry,
 } from "./override-chain.ts";
 import { type CompileOverride, OverrideEffects } from "./override-effects.ts";
-import { type FitsPolicy, type OverrideLayer, stackLayers } from "./override-layers.ts";
+import {
+  type FitsPolicy,
+  type Outcome,
+  type OverrideLayer,
+  stackLayers,
+} from "./override-layers.ts";
 
 /** dropSomeEnded() sweeps this many keys. A call of set() adds at most one, so ended overrides cannot pile up. */
 const KEYS_PER_SWEEP = 2;
@@ -92,6 +97,22 @@ export class OverrideTable {
     const isChanged = (match: TableEntry) =>
       applies(match) && this.#changed.get(canonicalKey(match.options.key)) !== undefined;
     return skipsWritten ? currentOf(this.#match(key, isChanged), nowUs) : best;
+  }
+
+  /** Like find(), but as if no override were a block. */
+  findBelowBlocks(key: string, nowUs: number): Outcome | undefined {
+    const withoutBlocks = ({ options }: TableEntry) => {
+      const written = this.writtenOf(options.key).map((entry) => entry.options);
+      const layers = this.#changed.get(canonicalKey(options.key))?.layers ?? [];
+      return stackLayers(
+        written.filter(({ blocked }) => !blocked),
+        layers.filter(({ override }) => !override.blocked),
+        nowUs,
+        () => true,
+      )[0];
+    };
+    const match = this.#match(key, (entry) => withoutBlocks(entry) !== undefined);
+    return match === undefined ? undefined : withoutBlocks(match);
   }
 
   /**

@@ -3,9 +3,9 @@
 
 import type { ChangeLog } from "tidegate-control";
 import { ProblemError } from "../../../base/problem.ts";
+import { showChangeInWords } from "../../../node/changes/change-states.ts";
 import { type Authorship, type Edit, toChanges } from "../../../node/changes/edits.ts";
 import { warnOfChange } from "../../../node/changes/fresh-counts.ts";
-import { showChange } from "../../../node/changes/past-changes.ts";
 import type { ChangeEntry } from "../../../node/resources.ts";
 import { type AdminCall, sharedNowMs } from "../admin-call.ts";
 
@@ -38,5 +38,5 @@ export async function recordEdit(
   });
 
   const change = stored[0]!;
-  return showChange(changes.log, changes.log.find(change.id) ?? change);
+  return showChangeInWords(call.node, changes.log.find(change.id) ?? change);
 }

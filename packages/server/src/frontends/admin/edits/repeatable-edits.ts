@@ -7,8 +7,8 @@
 import type { Change, ChangeLog, ChangeTarget, LivePolicies } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { nothingToRemove } from "../../../node/changes/change-errors.ts";
+import { showChangeInWords } from "../../../node/changes/change-states.ts";
 import { toChanges } from "../../../node/changes/edits.ts";
-import { showChange } from "../../../node/changes/past-changes.ts";
 import type { RecentBatch } from "../../../node/changes/recent-batches.ts";
 import type { BatchResult, ChangeEntry } from "../../../node/resources.ts";
 import { findPolicy, sharedNowMs } from "../admin-call.ts";
@@ -72,7 +72,7 @@ export async function recordRemoval(
 
   const [change] = stored;
   if (change === undefined) throw nothingToRemove(call.node, target, sharedNowMs(call));
-  return showChange(call.node.control.changes.log, change);
+  return showChangeInWords(call.node, change);
 }
 
 async function storeAndRemember(

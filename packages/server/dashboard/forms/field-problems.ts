@@ -1,0 +1,38 @@
+// Finds the field of a form that the service has rejected. The service names the members of its request, such as
+// "limits[0].capacity" or "for". The user has seen "Capacity" and "Ends after".
+
+import type { Problem } from "../api.ts";
+import type { FieldProblem } from "../components/text-field.tsx";
+import type { ChangeForm } from "../service.ts";
+import { fieldName } from "./limit-values.ts";
+
+const LIMIT_OPTION = /^(?:definition\.)?limits\[(?<index>\d+)\]\.(?<option>\w+)$/;
+const WRONG_END = "Enter a duration, such as 2h or 1d12h, or never.";
+
+/** Returns undefined if the problem is not about a text field of the form. */
+export function findFieldProblem(
+  { field = "", detail }: Problem,
+  form: ChangeForm,
+  fields: FormData,
+): FieldProblem | undefined {
+  if ((field === "for" || field === "until") && fields.has("end")) {
+    return { name: "end", describe: () => WRONG_END };
+  }
+
+  const name = field === "key" ? field : findLimitField(field, form.listSentLimits?.(fields) ?? []);
+  if (name === undefined || !fields.has(name)) return undefined;
+
+  // The detail has a line for each problem. The first is that of `field`, and the others follow at the next attempt.
+  const [line = ""] = detail.split("\n");
+  return { name, describe: (label) => line.replace(field, label) };
+}
+
+function findLimitField(field: string, sentIds: number[]): string | undefined {
+  const { index, option = "" } = LIMIT_OPTION.exec(field)?.groups ?? {};
+  const id = sentIds[Number(index)];
+  if (id === undefined) return undefined;
+
+  // A list or a checkbox has no place for a message.
+  const name = fieldName(id, option);
+  return document.querySelector(`.field [name="${name}"]`) ? name : undefined;
+}
