@@ -19,8 +19,8 @@ export interface ChangeForm {
   readBody?: (fields: FormData) => object;
   /** Returns a line for each edited limit, or undefined while the form shows no limits. */
   describeEdits?: (fields: FormData) => string[] | undefined;
-  /** Returns true if saving would change nothing. */
-  isUnchanged?: (fields: FormData) => boolean;
+  /** Returns why there is nothing to save, if so. */
+  findNothingToSave?: (fields: FormData) => string | undefined;
   /** Returns the ids of the limits in the request, in their order. See limit-values.ts. */
   listSentLimits?: (fields: FormData) => number[];
 }

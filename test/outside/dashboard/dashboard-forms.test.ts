@@ -93,9 +93,13 @@ test("a form without a change records none", async (t) => {
   }
   assert.equal((await changesOf(node)).length, 1);
 
-  // Another end alone is a change.
+  // The policy's own limit makes no override, but another end alone is a change.
   await visit(page, KEY_PAGE);
   await press(page, "Override limits");
+  await page.getByLabel("Capacity").fill("3");
+  await submit(page);
+  await see(page.getByRole("alert"), "usual limits");
+  await page.getByLabel("Capacity").fill("9");
   await page.getByLabel("Ends after").fill("2h");
   await save(page);
   assert.equal((await changesOf(node)).length, 2);

@@ -227,6 +227,7 @@ test("the ranges 2h, 24h and 7d have their own totals, across the turn of a mont
   await visit(page, "key?policy=api&key=ann&last=7d");
   await see(page.locator(".verdict"), "167 requests were denied");
   await see(page.locator(".verdict"), "The first denial was on 26 Jan, 10:30");
+  await see(page.locator(".u-legend").first(), /^167$/);
   await screenshot(page, "ranges-week");
 
   await visit(page, "?last=soon");

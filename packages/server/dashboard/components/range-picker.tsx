@@ -33,7 +33,7 @@ export function RangePicker({ noRangeLabel = "Now" }: { noRangeLabel?: string })
         </form>
       </details>
       {preset && !range && (
-        <p class="bad" role="alert">
+        <p class="notice warn" role="alert">
           “{preset}” is not a time range, such as 2h. This page shows “{noRangeLabel}”.
         </p>
       )}

@@ -48,7 +48,7 @@ export function TextField({ label, hint, message: ownMessage, ...attributes }: T
         {hint && <small>{hint}</small>}
       </label>
       {message && (
-        <p id={messageId} class="bad" role="alert">
+        <p id={messageId} role="alert">
           {message}
         </p>
       )}

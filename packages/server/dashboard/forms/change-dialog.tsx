@@ -12,7 +12,6 @@ import { findFieldProblem } from "./field-problems.ts";
 
 const AUTHOR_STORAGE_KEY = "tidegate-author";
 const CONFLICT_STATUS = 409;
-const UNCHANGED: Problem = { detail: "Nothing to save: change a value first." };
 
 /**
  * Some new limits cannot take over the old counts, so every key would start with a fresh limit. A PUT therefore sends
@@ -109,8 +108,9 @@ function useSubmission(form: ChangeForm, onSaved: (change: ChangeEntry) => void)
     if (isSending) return;
 
     setFieldProblem(undefined);
-    if (form.isUnchanged?.(fields)) {
-      setProblem(UNCHANGED);
+    const reason = form.findNothingToSave?.(fields);
+    if (reason !== undefined) {
+      setProblem({ detail: `Nothing to save: ${reason}.` });
       return;
     }
 

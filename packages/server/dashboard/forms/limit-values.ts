@@ -79,5 +79,7 @@ export function describeChangedOptions(before: LimitValues | undefined, after: L
 
 export function limitTitle(initial: LimitValues | undefined, id: number) {
   if (initial === undefined) return "New limit";
-  return initial.name ? `Limit “${initial.name}”` : `Limit ${id + 1}`;
+  // A limit without a name has an id such as "/1d" in its place.
+  const hasName = initial.name && !initial.name.startsWith("/");
+  return hasName ? `Limit “${initial.name}”` : `Limit ${id + 1}`;
 }

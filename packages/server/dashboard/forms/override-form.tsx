@@ -127,9 +127,16 @@ export function overrideForm(draft: OverrideDraft): ChangeForm {
     readBody: (fields) => readOverride(fields, draft, shown),
     describeEdits: (fields) =>
       hasLimitFields(fields) ? describeLimitEdits(fields, shown.limits) : undefined,
-    isUnchanged: (fields) => isUnchanged(fields, draft, shown),
+    findNothingToSave: (fields) => findNothingToSave(fields, draft, shown),
     listSentLimits: (fields) => [...readLimitsToSave(fields, shown).keys()],
   };
+}
+
+function findNothingToSave(fields: FormData, draft: OverrideDraft, shown: ShownLimits) {
+  if (isUnchanged(fields, draft, shown)) return "change a value first";
+
+  const hasNoEffect = readOverride(fields, draft, shown).limits?.length === 0;
+  return hasNoEffect ? "these are the key's usual limits. Remove its override instead" : undefined;
 }
 
 function isUnchanged(fields: FormData, { existing }: OverrideDraft, shown: ShownLimits): boolean {
@@ -141,8 +148,7 @@ function isUnchanged(fields: FormData, { existing }: OverrideDraft, shown: Shown
     fields.has(FIELD.only) === Boolean(shown.existing?.only) &&
     plan === findPreselectedPlan(shown);
 
-  // A new override needs a limit that differs. If the user has entered a key that has one, its end may still be new.
-  if (existing === undefined) return keepsLimits && shown.existing?.limits === undefined;
+  if (existing === undefined) return keepsLimits;
 
   if (effect !== effectOf(existing) || !keepsExpiry(fields, existing)) return false;
   if (effect === "limits") return keepsLimits;
@@ -166,7 +172,7 @@ function readOverride(fields: FormData, draft: OverrideDraft, shown: ShownLimits
   };
 }
 
-/** Returns limits by their id. Without `only`, the override omits the unchanged ones, so that they follow a new plan. */
+/** Returns limits by their id. Without `only`, it omits the unchanged ones, so that they follow a new plan. */
 function readLimitsToSave(fields: FormData, { limits, baseLimits }: ShownLimits) {
   const limitsByIndex = readLimits(fields, limits);
   if (fields.has(FIELD.only)) return limitsByIndex;
@@ -185,7 +191,7 @@ function findPreselectedPlan({ existing, inheritedPlan }: ShownLimits): string |
   return existing?.pinsPlan ? existing.plan : inheritedPlan;
 }
 
-/** Returns the present limits of a key that the user has entered, or whose draft is a block. Else those of the draft. */
+/** Returns the limits of the draft. If that has no key or is a block, it loads the present limits of the key. */
 function useLimitsOfKey(draft: OverrideDraft, key: string): ShownLimits {
   const { policy } = draft;
   const [limits, setLimits] = useState<ShownLimits>(draft);

@@ -38,7 +38,8 @@ export function editLimitsForm({ name, definition }: PolicyEntry, revision: numb
       base: definition,
     }),
     describeEdits: (fields) => describeLimitEdits(fields, limits),
-    isUnchanged: (fields) => describeLimitEdits(fields, limits).length === 0,
+    findNothingToSave: (fields) =>
+      describeLimitEdits(fields, limits).length === 0 ? "change a limit first" : undefined,
     listSentLimits: (fields) => [...readLimits(fields, limits).keys()],
   };
 }

@@ -48,8 +48,16 @@ export async function listBlockedKeys(
     if (status === undefined || !isBlocked(status)) return [];
     return { ...candidate, remainingMs: status.retryAfterMs === null ? null : status.resetAfterMs };
   });
-  const isComplete = hasAllKeys && gaps.length === 0 && !statuses.includes(undefined);
-  return { blocks, isComplete };
+  const seesAllBlocks =
+    !statuses.includes(undefined) && candidates.every(({ policy }) => canReadCounts(node, policy));
+  return { blocks, isComplete: hasAllKeys && gaps.length === 0 && seesAllBlocks };
+}
+
+/** An application may count in its own memory, or under names that only its `hashTag` function can build. */
+function canReadCounts({ control: { policies } }: ServiceNode, policy: string): boolean {
+  const code = policies.publishedPolicyOf(policy);
+  if (code === undefined) return true;
+  return !code.hasHashTag && policies.byName.get(policy)?.coordination !== "local";
 }
 
 /** Returns the denied keys, latest first. */

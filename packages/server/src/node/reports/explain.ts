@@ -115,7 +115,7 @@ export async function explain(
   return qualifyForApplication(node, explanation);
 }
 
-/** Rankings show a long key as its hash, but its override may name the whole key. Returns that, or else the given key. */
+/** Rankings show a long key as its hash. Returns the whole key if an override names it, or else the given key. */
 function* findWholeKey({ control }: ServiceNode, { policy, key }: ExplainQuery): Steps<string> {
   if (!isHash(key)) return key;
 

@@ -135,7 +135,7 @@ export const blockList = resource("BlockList", {
   ),
   isComplete: flag(
     "False if keys may be missing: the history lacks the keys of some denials, too many keys were denied, " +
-      "or the store did not answer.",
+      "or this node cannot read their counts.",
   ),
 });
 

@@ -41,6 +41,7 @@ interface Call {
 /** A valid call of each route. */
 const CALLS: readonly Call[] = [
   { method: "GET", route: "/status", isOverview: true },
+  { method: "GET", route: "/blocks", isOverview: true },
   { method: "GET", route: "/history", isOverview: true },
   { method: "GET", route: "/explain", query: "?policy=api&key=a" },
   { method: "GET", route: "/policies", isOverview: true },
