@@ -38,6 +38,9 @@ export function editLimitsForm({ name, definition }: PolicyEntry, revision: numb
       base: definition,
     }),
     describeEdits: (fields) => describeLimitEdits(fields, limits),
+    findNothingToSave: (fields) =>
+      describeLimitEdits(fields, limits).length === 0 ? "change a limit first" : undefined,
+    listSentLimits: (fields) => [...readLimits(fields, limits).keys()],
   };
 }
 
