@@ -67,7 +67,7 @@ function adminOperations(
     operations[method.toLowerCase()] = {
       operationId: name,
       summary,
-      security: method === "GET" ? securityOf("read") : undefined,
+      security: method === "GET" || route.onlyReads ? securityOf("read") : undefined,
       parameters: [...pathParameters, ...components.parametersOf(query)],
       requestBody: body ? { required: true, content: json(components.add(body)) } : undefined,
       responses: { 200: { description: "OK", content }, ...referToProblems(problems) },

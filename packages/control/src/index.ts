@@ -27,6 +27,8 @@ export { Delivery } from "./changes/delivery.ts";
 export { editsBetween } from "./changes/diff-policies.ts";
 export {
   digestOf,
+  type FilePolicy,
+  indexPolicy,
   NO_POLICIES,
   type PolicySource,
   type PublishedPolicy,

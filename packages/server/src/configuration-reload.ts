@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "tidegate/internal/platform";
+import type { FilePolicy } from "tidegate-control";
 import { inSlices, nextTick } from "tidegate-control/base";
 import { type FileProblem, formatProblem } from "tidegate-schema";
 import { valueAt } from "./config/settings.ts";
@@ -10,6 +11,7 @@ import { type Configuration, SETTINGS } from "./configuration.ts";
 import { findRejections, RELOADABLE_KEYS } from "./configuration-rejections.ts";
 import type { Amendment } from "./frontends/frontend.ts";
 import { createPolicyRules, NAMED_FRONTENDS } from "./frontends/frontends.ts";
+import type { Reload } from "./node/changes/reload-log.ts";
 import type { ServiceNode } from "./node/service-node.ts";
 
 /** The configuration file after a change: valid, or with its problems. */
@@ -74,6 +76,8 @@ export class Reloader {
     }
 
     const amended = { ...next, ...this.#amendment(next) };
+    const { policies } = this.#node.control;
+    const before = { configuration: this.#lastGood, policies: policies.listFile() };
     try {
       await this.#putInForce(amended, warnings);
     } catch (error) {
@@ -91,6 +95,13 @@ export class Reloader {
     const { problems } = this.#node.control;
     problems.set("file", []);
     problems.set("restart", this.#describeNeededRestarts(next));
+
+    this.#node.reloadLog.record({
+      node: this.#node.name,
+      file: loaded.file,
+      policies: findChangedPolicies(before.policies, policies.listFile()),
+      settings: this.#findChangedSettings(before.configuration, next),
+    });
     return amended;
   }
 
@@ -137,6 +148,17 @@ export class Reloader {
     this.#wasLastReloadApplied = false;
   }
 
+  /** Returns the settings besides `policies` that this reload has changed. */
+  #findChangedSettings(old: Configuration, next: Configuration): Reload["settings"] {
+    const names = RELOADABLE_KEYS.filter(
+      (name) => name !== "policies" && !this.#fixedSettings.includes(name),
+    );
+    const versions = names.map(
+      (name) => [name, { before: valueAt(old, name), after: valueAt(next, name) }] as const,
+    );
+    return new Map(versions.filter(([, { before, after }]) => !isDeepStrictEqual(before, after)));
+  }
+
   #describeNeededRestarts(next: Configuration): string[] {
     const changed = this.#fixedSettings.filter(
       (name) => !isDeepStrictEqual(valueAt(this.#atStart, name), valueAt(next, name)),
@@ -147,6 +169,17 @@ export class Reloader {
       .filter((name) => name !== "data.directory" || !changed.includes("store"))
       .map((name) => `${name} was changed in the file; restart to apply it`);
   }
+}
+
+function findChangedPolicies(
+  old: ReadonlyMap<string, FilePolicy>,
+  next: ReadonlyMap<string, FilePolicy>,
+): Reload["policies"] {
+  const names = [...new Set([...old.keys(), ...next.keys()])].sort();
+  const versions = names.map(
+    (name) => [name, { before: old.get(name), after: next.get(name) }] as const,
+  );
+  return new Map(versions.filter(([, { before, after }]) => before?.digest !== after?.digest));
 }
 
 function listFixedSettings(openFrontends: readonly string[]): string[] {

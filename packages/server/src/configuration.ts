@@ -26,6 +26,7 @@ import { historyFeature } from "./node/history/history-settings.ts";
 import { peersFeature } from "./node/peers/peers-settings.ts";
 import { policyFeature } from "./node/policy-settings.ts";
 import { storeFeature } from "./node/store/store-settings.ts";
+import { webhookFeature } from "./node/webhook/webhook-settings.ts";
 import { telemetrySchema, tracingFeature } from "./telemetry/telemetry-settings.ts";
 
 /** The most warnings about settings without effect that a load lists. */
@@ -42,6 +43,7 @@ export const configurationSchema = section(
     ...accessFeature.schema,
     ...tlsFeature.schema,
     ...telemetrySchema,
+    ...webhookFeature.schema,
     ...drainSchema,
     ...dataSchema,
     ...historyFeature.schema,
@@ -78,6 +80,7 @@ const FEATURES: readonly Feature<Configuration>[] = [
   tlsFeature,
   historyFeature,
   tracingFeature,
+  webhookFeature,
   requireDistinctPorts(SETTINGS),
 ];
 

@@ -20,6 +20,7 @@ export const CHANGE_KINDS = [
   "reset",
   "reset-limit",
   "unblock",
+  "reload",
 ] as const;
 
 /** One entry of the log. All kinds have this one shape, so that a node can store and pass on a kind that it lacks. */
@@ -47,6 +48,12 @@ export interface Change extends ChangeOrigin, ChangeContext {
   readonly limit?: string | undefined;
   readonly previous?: boolean | undefined;
 
+  // Only for a reload, which records that the file has changed. It sets nothing, so its values are null.
+  /** A hash of the old and the new file's version of the policy. By it, other nodes recognise the same reload. */
+  readonly transition?: string | undefined;
+  /** The numbers of keys that the reload affects. */
+  readonly keys?: ReloadCounts | undefined;
+
   // The values
   /** For a reset, it is the status of the key's limits. */
   readonly before: ChangeValue | readonly Omit<LimitStatus, "unit">[];
@@ -59,6 +66,10 @@ export interface Change extends ChangeOrigin, ChangeContext {
 
 /** For a policy it is a list of edits, or a whole definition if no file or code defines the policy. Null is none. */
 export type ChangeValue = PolicyDefinition | PolicyEdits | OverrideDefinition | Grant | null;
+
+type ReloadCounts = Readonly<
+  Record<"gainPlan" | "losePlan" | "changePlan" | "changeOverride" | "keepRunTimePlan", number>
+>;
 
 /** Who has made a change, and why. */
 interface ChangeOrigin {

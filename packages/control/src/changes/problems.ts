@@ -23,6 +23,7 @@ export const TOPICS = [
   "counts",
   "quota",
   "denials",
+  "webhook",
 ] as const;
 type Topic = (typeof TOPICS)[number];
 

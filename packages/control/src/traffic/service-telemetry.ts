@@ -30,6 +30,8 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
   readonly circuits: StoreCircuits;
   /** The last loss of counts that this node has noticed. */
   loss: { readonly atMs: number; readonly reason: string } | undefined;
+  /** Receives each threshold that a key reaches, with a hash in place of a credential. */
+  webhook: { send(crossing: Crossing): void } | undefined;
   readonly #listeners: NodeListeners;
 
   /** @param policies all configured policies; their counters start at 0 before the first request. */
@@ -78,6 +80,7 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
   onThreshold(crossing: Crossing): void {
     const key = this.hashKey(crossing.policy, crossing.key);
     this.#listeners.logger?.info({ ...crossing, key }, "a key has reached a threshold");
+    this.webhook?.send({ ...crossing, key });
   }
 
   // The hooks about gossip

@@ -70,7 +70,7 @@ function ChangeRow({ change, isUndone, listRevision }: ChangeRowProps) {
         <div class="actions">
           <span class="muted">#{change.revision}</span>
           <span class="badge">{change.kind}</span>
-          <PolicyLink name={change.policy} />
+          {change.policy !== "*" && <PolicyLink name={change.policy} />}
           {change.key && (
             <>
               <span class="muted">›</span>
@@ -83,7 +83,7 @@ function ChangeRow({ change, isUndone, listRevision }: ChangeRowProps) {
         </div>
         <p class="lead">{withLocalTimes(change.summary)}</p>
         <Byline origin={change} />
-        <details>
+        <details hidden={change.kind === "reload"}>
           <summary>Before and after</summary>
           <Facts
             of={{

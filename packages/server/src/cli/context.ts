@@ -25,7 +25,7 @@ export interface Context {
 /** The exit codes of all commands. */
 export const EXIT = {
   ok: 0,
-  /** `check`: denied. `serve`: could not start. `simulate`: a check of the report failed. */
+  /** `check`: denied. `serve`: could not start. `simulate`: a check of the report failed. `config diff`: differs. */
   failed: 1,
   /** Wrong usage or configuration, or no response. */
   unusable: 2,

@@ -1,21 +1,17 @@
 // The file of `overridesFile`: a header line, and a row for each key with its plan.
 
-import { isUtf8 } from "node:buffer";
-import { CsvError, parse } from "csv-parse/sync";
 import type { OverrideOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
 import { toIso } from "tidegate-control/base";
+import { type CsvProblem, csvError, readCsv } from "./read-csv.ts";
 
 const COLUMNS = ["key", "plan", "until"] as const;
 const NEEDS_HEADER = "the first line must name the columns key, plan and, if needed, until";
-const WRONG_QUOTES =
-  'not valid CSV: put quotes around the whole field, and write " inside it as ""';
 
 /** A key with only these characters needs no quotes. */
 const PLAIN_KEY = /^[\w.:@/*|+-]+$/;
 /** Such as "2027-01-31 12:00:00+01". */
 const SQL_TIME = /^(?<day>[\d-]{10}) (?<time>[\d:.]+) ?(?<hours>[+-]\d\d)(?<minutes>:\d\d)?$/;
-const DELIMITER_SEARCH_BYTES = 100;
 
 /** The first line of a file that has the rows of `writeCsvRows`. */
 export const CSV_HEADER = `${COLUMNS.join()}\n`;
@@ -42,54 +38,16 @@ export type CsvRow = { readonly key: string; readonly plan: string; readonly unt
 export function readCsvRows(
   bytes: Buffer,
   add: (row: CsvRow, line: number) => void,
-): { readonly message: string; readonly line: number } | undefined {
-  if (!isUtf8(bytes)) {
-    return {
-      message: "the file must be in UTF-8: save it as CSV in UTF-8",
-      line: findInvalidLine(bytes),
-    };
-  }
-
-  const delimiter = detectDelimiter(bytes);
+): CsvProblem | undefined {
   let columns: string[] | undefined;
-  let line = 1;
-
-  function readRecord(fields: string[]): null {
+  const problem = readCsv(bytes, (fields, { line, delimiter }) => {
     const isBlank = fields.every((field) => field === "");
     if (columns === undefined) columns = readHeader(fields, delimiter);
     else if (!isBlank) add(readRow(fields, columns), line);
+  });
 
-    // Lines are counted here, because the parser counts CRLF inside quotes as two.
-    line += fields.join().split("\n").length;
-    // With null, the parser does not collect the records.
-    return null;
-  }
-
-  try {
-    parse(bytes, {
-      delimiter,
-      bom: true,
-      record_delimiter: ["\r\n", "\n"],
-      relax_column_count: true,
-      on_record: readRecord,
-    });
-  } catch (error) {
-    if (!(error instanceof CsvError)) throw error;
-    return { message: error.code.includes("QUOTE") ? WRONG_QUOTES : error.message, line };
-  }
-  return columns ? undefined : { message: `${NEEDS_HEADER}, but the file is empty`, line };
-}
-
-/** Decoding replaces each byte that is not UTF-8 by U+FFFD. */
-function findInvalidLine(bytes: Buffer): number {
-  const [validStart = ""] = bytes.toString().split("\ufffd", 1);
-  return validStart.split("\n").length;
-}
-
-/** Spreadsheets use semicolons in countries with a decimal comma. */
-function detectDelimiter(bytes: Buffer): string {
-  const start = bytes.toString("latin1", 0, DELIMITER_SEARCH_BYTES);
-  return /[,;\t]/.exec(start)?.[0] ?? ",";
+  if (problem !== undefined || columns !== undefined) return problem;
+  return { message: `${NEEDS_HEADER}, but the file is empty`, line: 1 };
 }
 
 /** Returns the names of the columns, which may come in any order. */
@@ -118,8 +76,4 @@ function sqlTimeToIso(text: string): string {
 
   const { day, time, hours, minutes = ":00" } = groups;
   return `${day}T${time}${hours}${minutes}`;
-}
-
-function csvError(message: string): CsvError {
-  return new CsvError("CSV_INVALID_ARGUMENT", message);
 }

@@ -136,11 +136,28 @@ const grant = resource("Grant", {
 }) as v.GenericSchema<unknown, Grant>;
 
 /** Whatever a change can set. */
-const changedValue = v.union([policyDefinition, policyEdits, overrideDefinition, grant]);
+export const changedValue = v.union([policyDefinition, policyEdits, overrideDefinition, grant]);
 
 /** The numbers of a key before a reset. The schema allows further fields, which the type does not need. */
 const numbersBeforeReset = listOf(
   v.looseObject(limitStatus.entries) as unknown as typeof limitStatus,
+);
+
+const keyCounts = resource(
+  "KeyCounts",
+  {
+    gainPlan: count(),
+    losePlan: count(),
+    changePlan: count(),
+    changeOverride: count(
+      "The keys whose plan stays, but whose own limits, block or end date differ.",
+    ),
+    keepRunTimePlan: count(
+      "The keys whose plan differs in the file, but which keep the plan that was assigned at run time.",
+    ),
+  },
+  "For a reload of a policy, the numbers of keys that it affects. A key is in one of them at most, and a " +
+    "pattern counts as one key.",
 );
 
 export const change = resource("Change", {
@@ -148,9 +165,11 @@ export const change = resource("Change", {
   kind: about(
     v.picklist(CHANGE_KINDS),
     "What was changed. The kind `plan` is an override that only assigns a plan to a key. A key's plans, " +
-      "limits and block change independently of each other.",
+      "limits and block change independently of each other. The kind `reload` records that a node has " +
+      "applied another configuration file.",
   ),
-  policy: text(),
+  policy: text("For a reload, `*` stands for the rest of the file, such as `access`."),
+  keys: v.optional(keyCounts),
   key: v.optional(
     text("The key or pattern that was changed. It is absent for a change of a policy."),
   ),
@@ -180,6 +199,7 @@ export const change = resource("Change", {
   ),
 });
 
+export type KeyCounts = v.InferOutput<typeof keyCounts>;
 export type Origin = v.InferOutput<typeof origin>;
 export type ChangeEntry = v.InferOutput<typeof change>;
 

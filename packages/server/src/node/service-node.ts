@@ -12,6 +12,7 @@ import type { Logger, Timers } from "tidegate-control/base";
 import type { ClaimLog } from "tidegate-envoy-quota";
 import type { PlainKeys } from "../calls/plain-keys.ts";
 import { type Control, openControl } from "./changes/control.ts";
+import { ReloadLog } from "./changes/reload-log.ts";
 import { Member, type NodeParts, type NodeReport } from "./cluster/member.ts";
 import type { SavedCounts } from "./counts/saved-counts.ts";
 import type { DataSettings } from "./data-settings.ts";
@@ -21,12 +22,14 @@ import type { HistorySettings } from "./history/history-settings.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import { type NodeData, openData } from "./open-data.ts";
 import { type NodeDependencies, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
+import { openWebhook, type Webhook } from "./webhook/open-webhook.ts";
 
 /** From WatchedLimiter, it has the limiter and its observers: the telemetry, the readiness and the store's health. */
 export interface ServiceNode extends WatchedLimiter {
   /** The configuration that the node has started with. */
   readonly configuration: NodeSettings & HistorySettings;
   readonly control: Control;
+  readonly reloadLog: ReloadLog;
   /** Prepare each request with it, before the request goes to the limiter. */
   readonly plainKeys: PlainKeys;
   readonly timers: Timers;
@@ -77,7 +80,13 @@ export async function openNode(
     throw error;
   }
 
-  const closeLimiterAndData = () => watchedLimiter.close().then(data.close);
+  let webhook: Webhook | undefined;
+  async function closeLimiterAndData(): Promise<boolean> {
+    await watchedLimiter.close();
+    await webhook?.close();
+    return data.close();
+  }
+
   try {
     const control = await openControl(
       { ...dependencies, ...watchedLimiter, configuration, database },
@@ -93,6 +102,7 @@ export async function openNode(
       logger,
       onlyWatches,
     };
+    if (!onlyWatches) webhook = await openWebhook({ ...parts, metrics: dependencies.metrics });
     if (counts !== undefined) startSavingCounts(counts, parts);
     return createNode(parts, closeLimiterAndData);
   } catch (error) {
@@ -124,11 +134,13 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
     catchUp(parts),
   );
   const denials = openDenials(parts, () => member.name);
+  const reloadLog = new ReloadLog(parts);
   let hasLostCounts = false;
 
   return {
     ...parts,
     plainKeys: hashing.plainKeys,
+    reloadLog,
     get hasLostCounts() {
       return hasLostCounts;
     },
@@ -153,7 +165,7 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
     async close() {
       hashing.stop();
       member.link?.stopFollowing?.();
-      await member.recorder?.close();
+      await Promise.all([reloadLog.close(), member.recorder?.close()]);
       await Promise.all([denials.close(), control.stop(), member.link?.cluster.close()]);
       hasLostCounts = !(await closeLimiterAndData());
     },

@@ -123,6 +123,15 @@ export class LivePolicies {
     return definitionIn(this.#table.fileOf(policy), key);
   }
 
+  /** Returns the policies of this node's own file, by name. Later reloads do not change the result. */
+  listFile(): Map<string, FilePolicy> {
+    const policies = new Map<string, FilePolicy>();
+    for (const { name, file } of this.#table.builds.values()) {
+      if (file !== undefined && isConfigured(file)) policies.set(name, file);
+    }
+    return policies;
+  }
+
   /** Returns a published policy, unless the file replaces it. It also `differs` if this node uses other options. */
   publishedPolicyOf(name: string): PublishedPolicy | undefined {
     const published = this.published.get(name);

@@ -1,6 +1,7 @@
 // Calls the admin API for one command, and applies the options that the commands share.
 
 import type { Cost } from "tidegate";
+import { sleep, systemTimers } from "tidegate-control/base";
 import { isLoopback } from "../../access/request-origin.ts";
 import { printable } from "../../base/words.ts";
 import type { ChangeEntry, ChangeList, OverridePage } from "../../node/resources.ts";
@@ -30,6 +31,7 @@ interface ReadOptions {
   readonly first?: number;
   readonly cost?: Cost;
   readonly directory?: string;
+  readonly keys?: string;
 }
 
 /** For all commands that change something. */
@@ -53,7 +55,7 @@ interface LimitOptions {
   readonly until?: string;
 }
 
-/** For grants and resets. */
+/** For grants, resets and `usage`. */
 interface CountOptions {
   readonly id?: string;
   readonly periodEnd?: string;
@@ -63,6 +65,9 @@ interface CountOptions {
 const DEFAULT_ROWS = 100;
 const MAX_PAGE_ROWS = 1_000;
 const HTTP_CONFLICT = 409;
+const HTTP_UNAVAILABLE = 503;
+/** The waits before a read is repeated. Together they outlast a slow answer of the store, but not an outage. */
+const READ_RETRIES_MS = [100, 500, 2_000];
 
 export class AdminClient {
   readonly options: AdminOptions;
@@ -82,6 +87,20 @@ export class AdminClient {
   async getText(path: string): Promise<string> {
     const response = requireOk(await this.#send(path));
     return response.text;
+  }
+
+  /** Sends a read that has a body. It changes nothing, so it is repeated if the service is briefly unavailable. */
+  async read<Body>(path: string, json: object): Promise<Body> {
+    const send = () => this.#send(path, { method: "POST", json });
+    let response = await send();
+    for (const waitMs of READ_RETRIES_MS) {
+      if (response.status !== HTTP_UNAVAILABLE) break;
+      await sleep(waitMs, systemTimers);
+      response = await send();
+    }
+
+    if (!response.ok || response.body === undefined) throw rejectionError(response);
+    return response.body as Body;
   }
 
   /** Reads pages until it has the rows that --first asks for, and returns them as one page. */

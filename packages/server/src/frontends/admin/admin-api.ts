@@ -44,9 +44,9 @@ export function createAdminApi({ node, access }: FrontendContext): HttpHandler {
     const route = methods[request.method ?? ""];
     if (route === undefined) throw wrongMethod(Object.keys(methods), response);
 
-    const isRead = request.method === "GET";
-    const body = isRead ? undefined : await receiveJson(request, route.maxBytes);
-    const permission = isRead ? "read" : "admin";
+    const isGet = request.method === "GET";
+    const body = isGet ? undefined : await receiveJson(request, route.maxBytes);
+    const permission = isGet || route.onlyReads ? "read" : "admin";
     const result = await route.answer({
       node,
       caller,
@@ -58,6 +58,7 @@ export function createAdminApi({ node, access }: FrontendContext): HttpHandler {
     });
 
     if (!Buffer.isBuffer(result)) return { body: JSON.stringify(result) };
+    if (route.fileType === undefined) return { body: result };
     return { body: result, headers: { "Content-Type": `${route.fileType}; charset=utf-8` } };
   }
 

@@ -8,6 +8,8 @@ import type { GenericSchema } from "valibot";
 import { history } from "../../node/history-resources.ts";
 import { explanation } from "../../node/reports/explanation-resources.ts";
 import { serviceStatus } from "../../node/reports/status-resources.ts";
+import { keyList, usageReport } from "../../node/reports/usage-resources.ts";
+import { writtenPolicies } from "../../node/reports/written-policies.ts";
 import { batchResult, change, changeList, overridePage, policyList } from "../../node/resources.ts";
 import { reset, unblock } from "./action-routes.ts";
 import type { AdminCall } from "./admin-call.ts";
@@ -23,8 +25,10 @@ import {
   policyRequest,
   removalRequest,
   resetRequest,
+  usageRequest,
 } from "./edits/request-bodies.ts";
 import { getExplanation } from "./explain-route.ts";
+import { getFile } from "./file-route.ts";
 import { addGrant } from "./grant-route.ts";
 import { getHistory } from "./history-route.ts";
 import { changeOverrides, listOverrides, removeOverride, setOverride } from "./override-routes.ts";
@@ -37,6 +41,7 @@ import {
   policiesQuery,
 } from "./queries.ts";
 import { copyChanges, getStatus } from "./status-route.ts";
+import { listKeys, readUsage } from "./usage-routes.ts";
 
 export interface AdminRoute {
   /** Its id in the OpenAPI document. */
@@ -45,11 +50,13 @@ export interface AdminRoute {
   readonly query?: GenericSchema;
   readonly body?: Schema;
   readonly response: GenericSchema;
+  /** Set if the permission `read` is enough, although the method is not GET. */
+  readonly onlyReads?: true;
   /** Maximum size of the body, if it is not the usual one. */
   readonly maxBytes?: number;
   /** The media type of a response that is not JSON. */
   readonly fileType?: string;
-  /** Returns an object for JSON, or the bytes of a file. */
+  /** Returns an object for JSON, or bytes: of a file, or else of JSON. */
   answer(call: AdminCall): Promise<object>;
 }
 
@@ -138,6 +145,25 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       apply: removeOverride,
     }),
   },
+  "/policies/{policy}/keys": {
+    GET: {
+      name: "listKeys",
+      summary: "All keys that have a plan or another override",
+      response: keyList,
+      answer: listKeys,
+    },
+  },
+  "/policies/{policy}/usage": {
+    POST: {
+      name: "readUsage",
+      summary: "The usage of many keys, in this period or the previous one; changes nothing",
+      body: usageRequest,
+      response: usageReport,
+      onlyReads: true,
+      maxBytes: 2 ** 20,
+      answer: readUsage,
+    },
+  },
   "/policies/{policy}/grants": {
     POST: editRoute({
       name: "addGrant",
@@ -161,6 +187,15 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       body: keyRequest,
       apply: unblock,
     }),
+  },
+  "/file": {
+    GET: {
+      name: "getFile",
+      summary:
+        "The policies of this node's configuration file, and the changes that apply on top of them",
+      response: writtenPolicies,
+      answer: getFile,
+    },
   },
   "/changes": {
     GET: {

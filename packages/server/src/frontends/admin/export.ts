@@ -12,10 +12,10 @@ import {
   type ExportedOverride,
   listLastingOverrides,
 } from "./exported-overrides.ts";
+import { Output } from "./output.ts";
 
 /** If more keys of a policy have only a plan, they go into a file of their own. */
 const MAX_PLANS_IN_YAML = 100;
-const CHUNK_LENGTH = 65_536;
 
 export function* exportYaml(
   control: Control,
@@ -156,21 +156,4 @@ function formatComment(text: string): string {
 
 function formatOverride(override: OverrideOptions): string {
   return writeFlow({ key: override.key, ...defineOverride(override) });
-}
-
-/** Collects a long text. It is encoded in chunks, so that no single step takes long. */
-class Output {
-  readonly #chunks: Buffer[] = [];
-  #text = "";
-
-  add(text: string): void {
-    this.#text += text;
-    if (this.#text.length < CHUNK_LENGTH) return;
-    this.#chunks.push(Buffer.from(this.#text));
-    this.#text = "";
-  }
-
-  toBuffer(): Buffer {
-    return Buffer.concat([...this.#chunks, Buffer.from(this.#text)]);
-  }
 }

@@ -140,7 +140,7 @@ function copiedFields({ value, revision, ...fields }: Edit & Authorship) {
   return fields;
 }
 
-function drawId(): string {
+export function drawId(): string {
   return drawBytes(ID_BYTES).toString("hex");
 }
 

@@ -64,12 +64,14 @@ export function showChange(log: ChangeLog, change: Change): ChangeEntry {
     slot,
     limit,
     previous,
+    transition,
     ...shown
   } = change;
   const latest = log.latest(change) ?? change;
   const undone = change.undoes === undefined ? undefined : log.find(change.undoes);
 
   // A later change is in force that did not build on this one, so it came from the other side of a partition.
-  const conflict = !isAction(change.kind) && change !== latest && !log.isReplaced(change);
+  const setsValue = !isAction(change.kind) && change.kind !== "reload";
+  const conflict = setsValue && change !== latest && !log.isReplaced(change);
   return { ...shown, undoesRevision: undone?.revision, canUndo: canUndo(change, latest), conflict };
 }

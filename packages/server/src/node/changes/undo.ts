@@ -32,7 +32,7 @@ export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePoli
  * @param latest the last change of the same target.
  */
 export function canUndo(change: Change, latest: Change): boolean {
-  if (isAction(change.kind) || !isKnown(change)) return false;
+  if (isAction(change.kind) || change.kind === "reload" || !isKnown(change)) return false;
   return change.isSet === latest.isSet && isDeepStrictEqual(change.after, latest.after);
 }
 
@@ -44,6 +44,9 @@ function requireUndoable(log: ChangeLog, change: Change): void {
         ? "An unblock cannot be undone. Block the key again."
         : "A reset cannot be undone: the counts are gone. Block the key, or lower its limits.";
     throw new ProblemError("conflict", detail);
+  }
+  if (change.kind === "reload") {
+    throw new ProblemError("conflict", "A reload cannot be undone. Restore the earlier file.");
   }
   if (!isKnown(change)) {
     throw new ProblemError("conflict", "Only a node with a newer version can undo this change.");

@@ -60,23 +60,44 @@ function withoutDecision(explanation: Explanation): Explanation {
 
 /** Returns why this node cannot tell the application's decision; undefined if it can. */
 function whyDecisionIsUnknown(
-  { control, configuration }: ServiceNode,
+  node: ServiceNode,
   code: PublishedPolicy,
   { policy, override, source }: Explanation,
 ): string | undefined {
-  const { coordination, definition } = control.policies.byName.get(policy)!;
-
   // Only an override from a change at run time has an origin. Code cannot lift such a block.
   const isBlockedByOperator = override?.blocked && override.origin !== undefined;
   if (isBlockedByOperator) return undefined;
-  if (code.differs) return "the nodes have different versions of this policy";
-  if (code.setsOverrides) {
-    return "the code calls setOverride(), and may give this key other limits";
-  }
+
+  const aboutLimits = whyLimitsAreUnknown(code);
+  if (aboutLimits !== undefined) return aboutLimits;
 
   // Such an override decides without any count.
   if (override?.blocked || override?.unlimited) return undefined;
 
+  const aboutCounts = whyCountsAreUnknown(node, code, policy);
+  if (aboutCounts !== undefined) return aboutCounts;
+  if (source !== "store" && source !== "credit") {
+    return "this node cannot read the counts from Redis now";
+  }
+  return undefined;
+}
+
+/** Returns why this node cannot tell the limits that the application gives a key; undefined if it can. */
+export function whyLimitsAreUnknown(code: PublishedPolicy): string | undefined {
+  if (code.differs) return "the nodes have different versions of this policy";
+  if (code.setsOverrides) {
+    return "the code calls setOverride(), and may give this key other limits";
+  }
+  return undefined;
+}
+
+/** Returns why this node cannot read the application's counts; undefined if it can. */
+export function whyCountsAreUnknown(
+  { control, configuration }: ServiceNode,
+  code: PublishedPolicy,
+  policy: string,
+): string | undefined {
+  const { coordination, definition } = control.policies.byName.get(policy)!;
   if (coordination === "local" || coordination === "gossip") {
     return `the counts are in the memory of the application (coordination ${coordination})`;
   }
@@ -85,9 +106,6 @@ function whyDecisionIsUnknown(
   }
   if (definition.regions && code.regions.some((region) => region !== configuration.region)) {
     return "the limits depend on the region, and a process is in a different region from this node";
-  }
-  if (source !== "store" && source !== "credit") {
-    return "this node cannot read the counts from Redis now";
   }
   return undefined;
 }

@@ -48,6 +48,7 @@ export interface Calendar {
   boundariesAround(nowUs: number): Float64Array;
 }
 
+export const PREVIOUS_START = 0;
 export const WINDOW_START = 1;
 export const WINDOW_END = 2;
 const BOUNDARIES = 5;

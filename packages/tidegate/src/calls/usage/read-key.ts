@@ -17,7 +17,7 @@ export interface CounterReading extends PartUsage {
   readonly isBlocked: boolean;
 }
 
-interface KeyReading {
+export interface KeyReading {
   /** The request under whose limits the key was read: the caller's, or a copy with the remembered choice. */
   readonly list: PartList;
   readonly counters: readonly CounterReading[];

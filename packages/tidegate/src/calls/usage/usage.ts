@@ -1,6 +1,7 @@
 // Limiter.usage() for one key: how much of each limit it has used, and whether it is blocked. read-key.ts gets the
 // counts from the store, and this file puts them into the public form.
 
+import { PREVIOUS_START } from "../../algorithms/calendar-window/calendar.ts";
 import { formatInstant } from "../../algorithms/state/state.ts";
 import { omitUndefined } from "../../decisions/optional-fields.ts";
 import type { LimitUsage } from "../../decisions/usage.ts";
@@ -14,11 +15,14 @@ import { describePolicy } from "../requests/describe-policy.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import type { PolicyEntry } from "../requests/policy-entry.ts";
 import { hasChoice, type Target } from "../requests/target.ts";
-import { type CounterReading, hasAnyCount, readKey } from "./read-key.ts";
+import { type CounterReading, hasAnyCount, type KeyReading, readKey } from "./read-key.ts";
 
 /** @param requested the counters of a single request. */
 export async function usageOfKey(requested: PartList): Promise<KeyUsage> {
-  const { list, counters } = await readKey(requested);
+  return toKeyUsage(await readKey(requested));
+}
+
+function toKeyUsage({ list, counters }: KeyReading): KeyUsage {
   const { entry, key, target, parts } = list.firstRequest;
   if (isOnCredit(parts)) throw onCreditError(entry);
 
@@ -30,6 +34,48 @@ export async function usageOfKey(requested: PartList): Promise<KeyUsage> {
     limits: isUnlimited(target) ? [] : inOrderOf(target.limits, withGranted(usages, target.limits)),
     ...describeBlock(target, counters),
     source: counters[0]?.source ?? "local",
+  });
+}
+
+/** The period before the present one of a calendar window with `keepPrevious`. */
+export type PreviousPeriod = Pick<
+  LimitUsage,
+  "name" | "unit" | "used" | "periodStart" | "periodEnd"
+>;
+
+/**
+ * Like `usage` for one key, for the service. It adds the dates of each `previous` total.
+ * @throws TidegateError as `usage`.
+ */
+export async function readUsageWithPrevious(
+  limiter: Limiter,
+  request: KeyRequest,
+): Promise<{ usage: KeyUsage; previous: PreviousPeriod[] }> {
+  const context = contextOf(limiter);
+  const requested = createParts(context, request, { withFixed: true });
+  const reading = await context.calls.track(readKey(requested));
+
+  const usage = toKeyUsage(reading);
+  const { limits } = reading.list.firstRequest.target;
+  return { usage, previous: usage.limits.flatMap((limit) => findPrevious(limit, limits) ?? []) };
+}
+
+function findPrevious(
+  { name, unit, previous, periodStart }: LimitUsage,
+  { policies }: LimitSet,
+): PreviousPeriod | undefined {
+  const policy = policies.find(({ limitNames }) => limitNames.includes(name));
+  const limit = policy?.limits[policy.limitNames.indexOf(name)];
+  if (limit?.algorithm !== "calendar-window") return undefined;
+  if (previous === undefined || periodStart === undefined) return undefined;
+
+  const boundaries = limit.calendar.boundariesAround(1_000 * Date.parse(periodStart));
+  return omitUndefined<PreviousPeriod>({
+    name,
+    unit,
+    used: previous,
+    periodStart: formatInstant(boundaries[PREVIOUS_START]!),
+    periodEnd: periodStart,
   });
 }
 

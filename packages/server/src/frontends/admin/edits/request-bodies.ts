@@ -145,3 +145,20 @@ export const batchRequest = changeBody("BatchRequest", {
   ),
   remove: batchOf(key, "keys", "The keys whose overrides are removed."),
 });
+
+export const usageRequest = about(
+  section(
+    {
+      keys: described(
+        list(key, `a list of at most ${MAX_OVERRIDES} keys`, { max: MAX_OVERRIDES }),
+        "The keys to read.",
+      ),
+      previous: optional(flag, {
+        description:
+          "If true, the rows are about the previous period of each calendar window with `keepPrevious`.",
+      }),
+    },
+    '{ "keys": ["org:17"] }',
+  ),
+  { title: "UsageReportRequest" },
+);

@@ -1,0 +1,23 @@
+// Writes CSV that is safe to open in a spreadsheet. Keys come from strangers, and a spreadsheet would run a cell such
+// as =HYPERLINK(...) as a formula, even in quotes. So such a cell gets an apostrophe in front.
+
+/** It also matches a cell that has apostrophes in front already. That gets one more, so that the escape is reversible. */
+const FORMULA = /^['\s]*[=+\-@＝＋－＠]/;
+/** A cell with only these characters needs no quotes, whichever delimiter the spreadsheet expects. */
+const PLAIN_CELL = /^[\w.:@/*|+-]*$/;
+
+/** Returns a line with its line break, in which no cell is a formula. Undefined is an empty cell. */
+export function writeCsvLine(cells: readonly (string | number | undefined)[]): string {
+  const written = cells.map((cell = "") => (typeof cell === "number" ? cell : writeText(cell)));
+  return `${written.join()}\n`;
+}
+
+function writeText(text: string): string {
+  const escaped = FORMULA.test(text) ? `'${text}` : text;
+  return PLAIN_CELL.test(escaped) ? escaped : `"${escaped.replaceAll('"', '""')}"`;
+}
+
+/** Removes the apostrophe that writeCsvLine() has added to a cell. */
+export function unescapeFormula(cell: string): string {
+  return cell.startsWith("'") && FORMULA.test(cell) ? cell.slice(1) : cell;
+}

@@ -1,0 +1,86 @@
+// The admin command that writes the usage of many keys. It prints nothing until it has read them all, so that nobody
+// bills from half a file.
+
+import { writeCsvLine } from "../../base/csv.ts";
+import { formatNumber, printable } from "../../base/words.ts";
+import type { KeyList, UsageReport, UsageRow } from "../../node/reports/usage-resources.ts";
+import { withProgress } from "../progress.ts";
+import { type AdminClient, policyPath } from "./admin-client.ts";
+import { readKeyFile } from "./key-file.ts";
+
+const COLUMNS = [
+  "key",
+  "plan",
+  "name",
+  "unit",
+  "used",
+  "limit",
+  "granted",
+  "periodStart",
+  "periodEnd",
+] as const;
+
+/** The service accepts 1,000 keys and 1 MiB in a request. In JSON, a character takes up to six bytes. */
+const MAX_BATCH_KEYS = 1_000;
+const MAX_BATCH_LENGTH = 150_000;
+
+export async function usage(client: AdminClient, policy: string): Promise<string> {
+  const { keys: file, previous, json } = client.options;
+  const keys =
+    file === undefined
+      ? await listKeysWithOverrides(client, policy)
+      : await readKeyFile(file, client.context);
+
+  const rows: UsageRow[] = [];
+  await withProgress(client.context.stderr, async (reportProgress) => {
+    let done = 0;
+    for (const batch of splitIntoBatches(keys)) {
+      const path = `${policyPath(policy)}/usage`;
+      const report = await client.read<UsageReport>(path, { keys: batch, previous });
+      rows.push(...report.rows);
+      done += batch.length;
+      reportProgress(`reading ${formatNumber(keys.length)} keys`, done / keys.length);
+    }
+  });
+
+  if (json) return `${printable(JSON.stringify({ policy, rows }))}\n`;
+  return writeCsvLine(COLUMNS) + rows.map(writeRow).join("");
+}
+
+async function listKeysWithOverrides(client: AdminClient, policy: string): Promise<string[]> {
+  const { keys, patterns } = await client.get<KeyList>(`${policyPath(policy)}/keys`);
+  if (keys.length === 0) {
+    throw new Error(
+      `no single key of ${policy} has a plan or an override; pass the keys with --keys FILE, or --keys - for a pipe`,
+    );
+  }
+
+  if (patterns > 0) {
+    client.context.stderr.write(
+      `warning: the keys that only match a pattern or an IP range (${formatNumber(patterns)} in ${policy}) are ` +
+        "left out; pass them with --keys\n",
+    );
+  }
+  return keys.toSorted();
+}
+
+function* splitIntoBatches(keys: readonly string[]): Generator<string[]> {
+  let batch: string[] = [];
+  let length = 0;
+  for (const key of keys) {
+    const isFull = batch.length === MAX_BATCH_KEYS || length + key.length > MAX_BATCH_LENGTH;
+    if (isFull && batch.length > 0) {
+      yield batch;
+      batch = [];
+      length = 0;
+    }
+    batch.push(key);
+    length += key.length;
+  }
+  yield batch;
+}
+
+function writeRow(row: UsageRow): string {
+  const cells = row.unlimited ? { ...row, limit: "unlimited" } : row;
+  return writeCsvLine(COLUMNS.map((column) => cells[column]));
+}

@@ -1,0 +1,105 @@
+// The routes behind `tidegate usage`: the keys of a policy that have overrides, and the usage of a list of keys.
+// People bill from these numbers, so a call fails unless it can read the whole count of every key.
+
+import { isAddressRange, show } from "tidegate/internal/options";
+import { readUsageWithPrevious } from "tidegate/internal/service";
+import type { LivePolicy } from "tidegate-control";
+import { inSlices, nextTick, type Steps } from "tidegate-control/base";
+import { ProblemError } from "../../base/problem.ts";
+import { withinOpenReads } from "../../calls/open-reads.ts";
+import { whyCountsAreUnknown, whyLimitsAreUnknown } from "../../node/reports/explain-code.ts";
+import { overridesAt } from "../../node/reports/pages.ts";
+import type { KeyList, UsageReport, UsageRow } from "../../node/reports/usage-resources.ts";
+import { type AdminCall, findPolicy, sharedNowMs } from "./admin-call.ts";
+import { readBody } from "./edits/read-body.ts";
+import { usageRequest } from "./edits/request-bodies.ts";
+import { getStatus } from "./status-route.ts";
+
+/** The keys that are read at once. Checks run between two batches. */
+const BATCH_SIZE = 100;
+
+export function listKeys(call: AdminCall): Promise<KeyList> {
+  const policy = findPolicy(call, call.pathParameter);
+  return inSlices(collectKeys(policy, sharedNowMs(call)), call.node.timers);
+}
+
+function* collectKeys(policy: LivePolicy, nowMs: number): Steps<KeyList> {
+  const keys: string[] = [];
+  let patterns = 0;
+  for (const { key } of overridesAt(policy, nowMs)) {
+    // A single IP address is a range too, but it is also the key of that client.
+    const isPattern = key.includes("*") || (key.includes("/") && isAddressRange(key));
+    if (isPattern) patterns += 1;
+    else keys.push(key);
+    yield;
+  }
+  return { keys, patterns };
+}
+
+export async function readUsage(call: AdminCall): Promise<UsageReport> {
+  const { limiter, plainKeys, timers } = call.node;
+  const policy = findPolicy(call, call.pathParameter);
+  const { keys, previous = false } = readBody(usageRequest, call.body);
+
+  const obstacle = await whyUsageIsUnknown(call, policy);
+  if (obstacle !== undefined) {
+    throw new ProblemError("conflict", `The usage of ${policy.name} is unknown: ${obstacle}.`);
+  }
+
+  return withinOpenReads(limiter, keys.length, async () => {
+    const rows: UsageRow[] = [];
+    for (let start = 0; start < keys.length; start += BATCH_SIZE) {
+      const batch = keys.slice(start, start + BATCH_SIZE);
+      const requests = batch.map((key) => ({ policy: policy.name, key }));
+      await plainKeys.prepare(requests);
+
+      const read = requests.map(async (request) =>
+        toRows(request.key, await readUsageWithPrevious(limiter, request), { previous }),
+      );
+      rows.push(...(await Promise.all(read)).flat());
+      await nextTick(timers);
+    }
+    return { rows };
+  });
+}
+
+/** This node would read zeros, or only its own part, if other processes keep the counts to themselves. */
+async function whyUsageIsUnknown(
+  call: AdminCall,
+  { name, coordination }: LivePolicy,
+): Promise<string | undefined> {
+  const { node } = call;
+  const code = node.control.policies.publishedPolicyOf(name);
+  if (code !== undefined) return whyLimitsAreUnknown(code) ?? whyCountsAreUnknown(node, code, name);
+  if (coordination === "gossip" && !node.gossip?.join.hasJoined) {
+    return "this node does not have the counts of its peers yet";
+  }
+  if (coordination !== "local") return undefined;
+
+  const { nodes, unknownNodes } = await getStatus(call);
+  const counting = nodes.filter(({ isDashboard }) => !isDashboard).length + unknownNodes.length;
+  const isAlone = !node.onlyWatches && counting <= 1;
+  return isAlone ? undefined : "each node has only its own part of the counts (coordination local)";
+}
+
+function toRows(
+  key: string,
+  reading: Awaited<ReturnType<typeof readUsageWithPrevious>>,
+  { previous }: { previous: boolean },
+): UsageRow[] {
+  const { plan, limits } = reading.usage;
+  if (limits.length === 0) return [{ key, unlimited: true }];
+
+  if (!previous) {
+    return limits.map(({ name, unit, used, limit, granted = 0, periodStart, periodEnd }) => {
+      return { key, plan, name, unit, used, limit, granted, periodStart, periodEnd };
+    });
+  }
+  if (reading.previous.length > 0) return reading.previous.map((row) => ({ key, plan, ...row }));
+
+  const ofPlan = plan === undefined ? "" : ` (plan ${plan})`;
+  const detail =
+    `No limit of the key ${show(key)}${ofPlan} keeps the total of its previous period. Set keepPrevious: true on ` +
+    "its calendar window; the first total is there when the present period ends.";
+  throw new ProblemError("conflict", detail, "previous");
+}
