@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { parse } from "csv-parse/sync";
-import * as fc from "fast-check";
-import { SEED } from "tidegate-test-support/seed";
+import { fc } from "tidegate-test-support/fast-check";
 import { test } from "vitest";
 import { unescapeFormula, writeCsvLine } from "../../src/base/csv.ts";
 
@@ -19,12 +18,12 @@ test.for([
   assert.equal(writeCsvLine([cell, 5, undefined]), `${written},5,\n`);
 });
 
-test("no cell is a formula, and each can be read back", () => {
+test("no cell is a formula, and each can be read back", async () => {
   const cell = fc.string({ unit: fc.constantFrom(..."=+-@'\" \t\r\n,;a1") });
   const property = fc.property(cell, cell, (first, second) => {
     const [cells] = parse(writeCsvLine([first, second])) as string[][];
     for (const written of cells!) assert.doesNotMatch(written, /^\s*[=+\-@]/);
     assert.deepEqual(cells!.map(unescapeFormula), [first, second]);
   });
-  fc.assert(property, { seed: SEED, numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

@@ -32,7 +32,7 @@ import type { Control } from "./control.ts";
 import { drawId } from "./edits.ts";
 
 /** Stands for the policy in an entry about the rest of the file. Only callers who may read all policies see it. */
-export const WHOLE_FILE = "*";
+const WHOLE_FILE = "*";
 
 /** Envoy's files may change thousands of policies at once. The others share one entry. */
 const MAX_ENTRIES = 20;

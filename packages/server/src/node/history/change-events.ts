@@ -2,7 +2,6 @@
 
 import type { ChangeLog } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
-import { WHOLE_FILE } from "../changes/reload-log.ts";
 import type { HistoryEvent } from "../history-resources.ts";
 
 export const MAX_CHANGES = 200;
@@ -16,14 +15,11 @@ export function* changesIn(
   const events: HistoryEvent[] = [];
   for (let index = changes.length - 1; index >= 0 && events.length < MAX_CHANGES; index -= 1) {
     const { at, kind, policy, key, summary, author, revision } = changes[index]!;
-    if (at >= from && at < to && isShown(policy)) {
+    // Each node records its reloads in the history itself.
+    if (kind !== "reload" && at >= from && at < to && isShown(policy)) {
       const keyName = showsKeys ? key : "a key";
       const target = key === undefined ? policy : `${keyName} in ${policy}`;
-      const action =
-        kind === "reload"
-          ? `Node ${author} reloaded ${policy === WHOLE_FILE ? "its file" : policy}`
-          : `User ${author} changed ${target}`;
-      const text = `${action}: ${summary} (#${revision}).`;
+      const text = `User ${author} changed ${target}: ${summary} (#${revision}).`;
       events.push({ at, kind: "change", policy, text });
     }
     yield;

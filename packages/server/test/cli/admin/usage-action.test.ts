@@ -48,14 +48,17 @@ function runUsage({ addresses }: Service, line: string, keys?: string | Buffer, 
 
 async function startInJanuary(t: TestContext, policy = api) {
   const clock = manualClock(Date.UTC(2040, 0, 20));
-  return { clock, ...(await startNode(t, { policies: { api: policy } }, { clock })) };
+  const { access, policies } = await createConfiguration({
+    policies: { api: policy },
+    access: { anonymous: { permissions: ["check", "choose"] } },
+  });
+  return { clock, ...(await startNode(t, { access, policies }, { clock })) };
 }
 
 test("by default, it lists each key that has an override, and names the patterns that it leaves out", async (t) => {
   const node = await startInJanuary(t);
   await node.check("ada", 700);
   await node.check("bob", 30);
-  await node.call("POST", "/policies/api/grants", { key: "ada", units: 500 });
   await node.override({ key: "ada", blocked: true });
   await node.override({ key: "bob", plan: "pro" });
 
@@ -64,7 +67,7 @@ test("by default, it lists each key that has an override, and names the patterns
   assert.deepEqual(stdout.split("\n"), [
     HEADER,
     `"'=1+1",pro,month,,0,1000,0,${JANUARY}`,
-    `ada,pro,month,,700,1500,500,${JANUARY}`,
+    `ada,pro,month,,700,1000,0,${JANUARY}`,
     `bob,pro,month,,30,1000,0,${JANUARY}`,
     "staff,,,,,unlimited,,,",
     "",
@@ -73,6 +76,31 @@ test("by default, it lists each key that has an override, and names the patterns
 
   const again = await runUsage(node.service, "api", stdout);
   assert.equal(again.stdout, stdout, "its output can be its list of keys");
+});
+
+test("a blocked key keeps its plan, its own limit and its grant", async (t) => {
+  const overrides = [
+    ...api.overrides!,
+    { key: "org:1", plan: "pro" },
+    { key: "eve", blocked: true },
+  ];
+  const node = await startNode(t, { policies: { api: { ...api, overrides } } });
+  await node.check("ada", 700);
+  await node.call("POST", "/policies/api/grants", { key: "ada", units: 500 });
+  await node.override({ key: "bob", limits: [month(7)] });
+  await node.override({ key: "eve", plan: "pro" });
+  for (const key of ["ada", "bob", "org:*", "trial-1"]) await node.override({ key, blocked: true });
+
+  const { stdout } = await runUsage(node.service, "api", "ada\nbob\neve\norg:1\norg:2\ntrial-1");
+  assert.deepEqual(stdout.match(/^.*(?=,2.*Z,)/gm), [
+    "ada,pro,month,,700,1500,500",
+    "bob,,month,,0,7,0",
+    "eve,pro,month,,0,1000,0",
+    "org:1,pro,month,,0,1000,0",
+    "org:2,,month,,0,100,0",
+    "trial-1,pro,month,,0,1000,0",
+  ]);
+  assert.equal((await node.check("ada")).limitName, "blocked");
 });
 
 test("--previous has the total and the dates of each key's own previous period, but no limit", async (t) => {

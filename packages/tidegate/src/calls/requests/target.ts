@@ -130,7 +130,8 @@ export class TargetFinder {
     const { overrides, plans } = policy;
     const { key, chosen, carried, cost, nowUs } = query;
     const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
-    const overridden = found?.effect?.limitsFor(chosen) ?? chosen;
+    const counting = found?.options.blocked ? overrides.findBelowBlocks(key, nowUs) : found;
+    const overridden = counting?.effect?.limitsFor(chosen) ?? chosen;
     const limits = this.#grants.raise(overridden, key, nowUs, carried);
     if (found === undefined) return targetWithoutOverride(limits);
 

@@ -44,6 +44,8 @@ interface ChangedKey {
   readonly layers: readonly OverrideLayer[];
   /** When the layers were set. */
   readonly sinceUs: number;
+  /** Only if the chain has a block: the chain that the key would have without any. */
+  readonly unblocked?: TableEntry | undefined;
 }
 
 export class OverrideTable {
@@ -92,6 +94,17 @@ export class OverrideTable {
     const isChanged = (match: TableEntry) =>
       applies(match) && this.#changed.get(canonicalKey(match.options.key)) !== undefined;
     return skipsWritten ? currentOf(this.#match(key, isChanged), nowUs) : best;
+  }
+
+  /** Like find(), as if there were no blocks. A blocked key keeps its plan and its own limits, and their counts. */
+  findBelowBlocks(key: string, nowUs: number): TableEntry | undefined {
+    const below = (match: TableEntry | undefined) => {
+      const unblocked = match && this.#changed.get(canonicalKey(match.options.key))?.unblocked;
+      return chainOf(unblocked ?? match).find(
+        ({ options, untilUs }) => !options.blocked && untilUs > nowUs,
+      );
+    };
+    return below(this.#match(key, (match) => below(match) !== undefined));
   }
 
   /**
@@ -246,17 +259,34 @@ export class OverrideTable {
 
   /** Stores a changed key, and puts the combination of its sources in force. */
   #combine(key: string, changed: ChangedKey, fits: FitsPolicy = (next) => this.#fits(next)): void {
+    const { layers, sinceUs } = changed;
     const written = chainOf(changed.written).map(({ options }) => options);
-    const field = pathOf(this.#path, key);
+    const outcomes = stackLayers(written, layers, sinceUs, fits);
 
-    // Each entry points to its successor, so the chain is built from its end.
+    const hasBlock = outcomes.some(({ override }) => override.blocked);
+    const withoutBlocks = hasBlock
+      ? stackLayers(
+          written.filter(({ blocked }) => !blocked),
+          layers.filter(({ override }) => !override.blocked),
+          sinceUs,
+          (next) => this.#fits(next),
+        )
+      : [];
+
+    const first = this.#link(key, outcomes);
+    const unblocked = this.#link(key, withoutBlocks);
+    this.#changed.set(canonicalKey(key), { written: changed.written, layers, sinceUs, unblocked });
+    this.#replace(key, first);
+  }
+
+  /** Returns the first entry of a chain. Each entry points to its successor, so the chain is built from its end. */
+  #link(key: string, outcomes: ReturnType<typeof stackLayers>): TableEntry | undefined {
+    const field = pathOf(this.#path, key);
     let first: TableEntry | undefined;
-    const outcomes = stackLayers(written, changed.layers, changed.sinceUs, fits);
     for (const { override, layer } of outcomes.toReversed()) {
       first = { ...readEntry(this.#effects, field, override, first), layer };
     }
-    this.#changed.set(canonicalKey(key), changed);
-    this.#replace(key, first);
+    return first;
   }
 
   #fits(override: OverrideOptions): boolean {
