@@ -65,7 +65,7 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     problems: [
       '2:1: unknown key "metrics"; expected one of policies, applications, defaultPolicy, region, store, redis, ' +
         "coordination, expectedNodes, maxMemory, host, ports, reusePort, peers, gossip, envoy, forwardAuth, socket, " +
-        "resp, access, tls, tracing, log, drain, data, history",
+        "resp, access, tls, tracing, log, webhook, drain, data, history",
     ],
   },
   {

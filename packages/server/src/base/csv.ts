@@ -1,7 +1,7 @@
 // Writes CSV that is safe to open in a spreadsheet. Keys come from strangers, and a spreadsheet would run a cell such
 // as =HYPERLINK(...) as a formula, even in quotes. So such a cell gets an apostrophe in front.
 
-/** It also matches a cell that has apostrophes in front already. That gets one more, so that the escape is reversible. */
+/** If such a cell has apostrophes in front already, it gets one more, so that the escape is reversible. */
 const FORMULA = /^['\s]*[=+\-@＝＋－＠]/;
 /** A cell with only these characters needs no quotes, whichever delimiter the spreadsheet expects. */
 const PLAIN_CELL = /^[\w.:@/*|+-]*$/;

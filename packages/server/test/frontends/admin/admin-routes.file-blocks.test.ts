@@ -14,7 +14,8 @@ test("neither a batch nor an undo lifts a later block of the file", async (conte
   const raise = (capacity: number) =>
     node.batch({ set: [{ key: "ann", limits: bucket(capacity) }], author: "billing" });
   const limitOfAnn = async () => (await node.check("ann")).limit;
-  const undoLast = async () => node.undo((await node.changes())[0]!);
+  const undoLast = async () =>
+    node.undo((await node.changes()).find(({ kind }) => kind !== "reload")!);
   const reloadWithOverrides = async (overrides: object[]) => {
     const settings = { ports: TEST_CONFIGURATION.ports, policies: { api: { ...api, overrides } } };
     await node.service.reload({ configuration: await createConfiguration(settings) });

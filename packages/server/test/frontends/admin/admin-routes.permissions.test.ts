@@ -34,6 +34,8 @@ interface Call {
   readonly body?: object;
   /** Lists all policies that the caller may read, so any reader may call it. */
   readonly isOverview?: boolean;
+  /** Changes nothing, although it is no GET. */
+  readonly onlyReads?: boolean;
   /** The error that even the admin of "api" gets. */
   readonly adminError?: RegExp;
 }
@@ -50,6 +52,13 @@ const CALLS: readonly Call[] = [
   { method: "PATCH", route: "/policies/{policy}/overrides", body: {} },
   { method: "PUT", route: "/policies/{policy}/overrides", body: { key: "a", blocked: true } },
   { method: "DELETE", route: "/policies/{policy}/overrides", body: { key: "a" } },
+  { method: "GET", route: "/policies/{policy}/keys" },
+  {
+    method: "POST",
+    route: "/policies/{policy}/usage",
+    body: { keys: ["a"], reason: undefined },
+    onlyReads: true,
+  },
   {
     method: "POST",
     route: "/policies/{policy}/grants",
@@ -58,6 +67,7 @@ const CALLS: readonly Call[] = [
   },
   { method: "POST", route: "/policies/{policy}/reset", body: { key: "a" } },
   { method: "POST", route: "/policies/{policy}/unblock", body: { key: "a" } },
+  { method: "GET", route: "/file", adminError: /403 .* for all policies/ },
   { method: "GET", route: "/changes", isOverview: true },
   { method: "POST", route: "/changes/copy", body: {}, adminError: /403 .* for all policies/ },
   { method: "POST", route: "/changes/{id}/undo", body: {} },
@@ -100,12 +110,13 @@ test("trap 20: a stranger, or a caller who may only check or hold, can make no a
   }
 });
 
-test("a reader may make every GET, and no other call", async (context) => {
+test("a reader may make every call that only reads, and no other", async (context) => {
   const { callAs } = await setUp(context);
 
   for (const call of CALLS) {
     const response = callAs("reader", call);
-    if (call.method === "GET") await response;
+    if (call.route === "/file") await assert.rejects(response, /403 .* for all policies/);
+    else if (call.method === "GET" || call.onlyReads) await response;
     else await assert.rejects(response, /403 reader lacks the permission "(admin|reset)"/);
   }
 });

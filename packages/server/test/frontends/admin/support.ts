@@ -74,7 +74,7 @@ export function adminOf(port: number, token: string | null = ADMIN_TOKEN) {
 
     const { responses, requestBody } = findOperation(method, path);
     if (json !== undefined && !isUpgrade()) assertValid(responses[200], json);
-    if (body !== undefined) assertValid(requestBody!, body);
+    if (body !== undefined) assertValid(requestBody!, JSON.parse(JSON.stringify(body)));
     return (json ?? text) as Body;
   }
 
