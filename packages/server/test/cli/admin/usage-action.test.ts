@@ -181,6 +181,24 @@ test("more keys than fit into a request keep their order, with a row for each li
   assert.equal(lines.at(-2), `${keys[1_099]},,burst,,3,10,0,,`);
 });
 
+test("a credential is read by itself or by its hash, and the default list has only the hash", async (t) => {
+  const key = "sk-live-0123456789";
+  const { policies, forwardAuth } = await createConfiguration({
+    policies: { api: { ...api, overrides: [{ key, plan: "pro" }] } },
+    forwardAuth: { gate: { policy: "api", key: "header:x-api-key" } },
+  });
+  const node = await startNode(t, { policies, forwardAuth });
+  await node.check(key, 7);
+
+  const { stdout } = await runUsage(node.service, "api");
+  assert.match(stdout, /,pro,month,,7,1000,/);
+  assert.doesNotMatch(stdout, /0123456789/);
+  assert.match(
+    (await runUsage(node.service, "api", key)).stdout,
+    /^sk-live-0123456789,pro,month,,7,/m,
+  );
+});
+
 test("it needs the permission read for its policy", async (t) => {
   const token = "a-token-for-the-billing-system";
   const tokenHash = `sha256:${hash("sha256", token)}`;
