@@ -260,7 +260,10 @@ function startReloading(
   for (const frontend of frontends.values()) {
     frontend.start?.((amendment) => apply(() => reloader.amend(amendment)));
   }
-  return (loaded) => apply(() => reloader.reload(loaded));
+  return async (loaded) => {
+    await apply(() => reloader.reload(loaded));
+    await node.reloadLog.counted;
+  };
 }
 
 async function drain(

@@ -182,7 +182,7 @@ describe("with a Prometheus", () => {
   });
 });
 
-/** The limits of Compose, one policy that gossips and a quota, so that every panel has data. */
+/** The limits of Compose, one policy that gossips, a quota and a webhook, so that every panel has data. */
 function configurationOf(redisUrl: string, peersPort: number, peers: readonly number[]): string {
   const settings = parse(read("deploy/compose/tidegate.yaml"));
   settings.store = redisUrl;
@@ -203,6 +203,9 @@ function configurationOf(redisUrl: string, peersPort: number, peers: readonly nu
   settings.policies.mail = { ...settings.policies.search, coordination: "gossip" };
   delete settings.policies.mail.onStoreFailure;
   settings.envoy = { ...settings.envoy, quotas: [{ domain: "edge", policy: "api" }] };
+  // No policy has thresholds, so nothing is sent.
+  const secret = `whsec_${Buffer.alloc(32).toString("base64")}`;
+  settings.webhook = { url: `http://127.0.0.1:${peersPort}/unused`, secret };
   return stringify(settings);
 }
 

@@ -68,7 +68,6 @@ export class ReloadLog {
   readonly #parts: ReloadLogParts;
   readonly #flush = withoutOverlap(() => this.#storeWaiting());
   readonly #stopRetrying: () => void;
-  /** Resolves when the reloads so far have their drafts. */
   #counted = Promise.resolve();
   /** Oldest first. */
   #waiting: Draft[] = [];
@@ -82,6 +81,11 @@ export class ReloadLog {
     this.#parts = parts;
     this.#startMs = toMs(control.changes.log.nextTime(sharedClock.nowMs())) - 1;
     this.#stopRetrying = timers.every(RETRY_EVERY_MS, this.#flush);
+  }
+
+  /** Resolves when the reloads so far are counted, and ahead of any later change on their way to the log. */
+  get counted(): Promise<void> {
+    return this.#counted;
   }
 
   /** Counts the differences and stores them, in the background. */

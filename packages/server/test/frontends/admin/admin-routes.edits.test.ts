@@ -91,7 +91,7 @@ test("a sliding window keeps its count through edits, an undo and an override", 
   assert.deepEqual(await left(), [100 - 4, 50 - 4]);
   await check("ada", 1);
 
-  await cli("undo 1 --reason r");
+  await cli("undo 2 --reason r");
   assert.deepEqual(await left(), [100 - 5, 10 - 5]);
 
   await override({ key: "ada", limits: [sliding(30)] });
@@ -114,7 +114,7 @@ test("policy set keeps the options that are not given, and removes an empty one"
     { ...daily, limit: 2, start: "first-request" },
   ]);
 
-  await cli("policy set api --reason r --revision 1 --limit fixed-window,name=/1d,start=");
+  await cli("policy set api --reason r --revision 2 --limit fixed-window,name=/1d,start=");
   assert.deepEqual((await saved())[1], { ...daily, limit: 2 });
 });
 

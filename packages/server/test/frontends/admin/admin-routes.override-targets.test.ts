@@ -66,7 +66,7 @@ test("an override whose limit is removed does not move to the remaining one, nor
 
   assert.deepEqual(await limits({ key: "ada" }), [100]);
   assert.deepEqual(await limits({ key: "bob" }), [100]);
-  assert.match(await problems(), /#1 overrides the limit "\/1m".*\n.*#2 overrides/);
+  assert.match(await problems(), /#2 overrides the limit "\/1m".*\n.*#3 overrides/);
   assert.doesNotMatch((await cli("policy export")).stdout, /overrides:/);
 });
 

@@ -25,6 +25,8 @@ export async function setUp(t: TestContext, settings: object = {}) {
   return {
     ...node,
     url,
+    /** Returns the changes that admins have made, without the reloads of `deploy`. */
+    changes: async () => (await node.changes()).filter(({ kind }) => kind !== "reload"),
     /** Runs a `tidegate` command against the node. */
     cli: (line: string) => runHere([...line.split(" "), "--url", url]),
     /** Reloads the node with `next` as the policy "api" of its file. */
