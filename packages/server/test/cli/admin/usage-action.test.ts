@@ -52,7 +52,7 @@ async function startInJanuary(t: TestContext, policy = api) {
     policies: { api: policy },
     access: { anonymous: { permissions: ["check", "choose"] } },
   });
-  return { clock, ...(await startNode(t, { access, policies }, { clock })) };
+  return { clock, ...(await startNode(t, { access: access!, policies }, { clock })) };
 }
 
 test("by default, it lists each key that has an override, and names the patterns that it leaves out", async (t) => {
@@ -207,7 +207,7 @@ test("it needs the permission read for its policy", async (t) => {
     policies: { api, other: api },
     access: { callers },
   });
-  const { service } = await startNode(t, { access, policies });
+  const { service } = await startNode(t, { access: access!, policies });
 
   const environment = { TIDEGATE_TOKEN: token };
   assert.equal((await runUsage(service, "api", "ada", environment)).code, 0);
