@@ -85,7 +85,7 @@ function ChangeRow({ change, isUndone, listRevision }: ChangeRowProps) {
         <div class="actions">
           <span class="muted">#{change.revision}</span>
           <span class="badge">{change.kind}</span>
-          <PolicyLink name={change.policy} />
+          {change.policy !== "*" && <PolicyLink name={change.policy} />}
           {change.key && (
             <>
               <span class="muted">›</span>

@@ -136,7 +136,7 @@ function findBelowBlock(
   if (below === undefined) return undefined;
 
   const change = below.layer?.change as Change | undefined;
-  return showOverride(policies, policy, below.override, { change });
+  return showOverride(policies, policy, below.options, { change });
 }
 
 /** Under gossip, only an override can assign a plan. */

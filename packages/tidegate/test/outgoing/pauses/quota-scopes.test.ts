@@ -2,7 +2,7 @@
 // processes, and GitHub's secondary limit pauses all.
 
 import assert from "node:assert/strict";
-import { concurrency, createLimiter, type Limiter, slidingLog } from "tidegate";
+import { concurrency, createLimiter, type Limiter, type PolicyOptions, slidingLog } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
 import { onTestFinished, test, vi } from "vitest";
 
@@ -25,7 +25,7 @@ const discord = (bucket: string, remaining: number) => ({
 });
 
 /** `call` returns "sent", or the seconds for which the call would have had to wait. */
-function setUp(limits = LIMITS, cost?: Record<string, number>) {
+function setUp(limits: PolicyOptions["limits"] = LIMITS, cost?: Record<string, number>) {
   vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2026, 9, 21) });
   const limiter = createLimiter({ policies: { api: { limits } } });
   onTestFinished(() => limiter.close());
@@ -33,11 +33,11 @@ function setUp(limits = LIMITS, cost?: Record<string, number>) {
   // limitFetch keeps its state for each limiter object. A new object on the same counts acts as another process.
   const startProcess = (own: Limiter<"api"> = Object.create(limiter)) =>
     async function call(route: string, answer = reply(200, {})) {
-      const [method, path] = route.split(" ");
+      const [method = "", path] = route.split(" ");
       const fetch = async () => answer;
       const limited = limitFetch({ limiter: own, ...KEY, cost, fetch, retries: 0, maxWait: 0 });
       const response = await limited(`https://api.example.com${path}`, { method });
-      const { message } = await response.json();
+      const { message } = (await response.json()) as { message: string };
       return message.startsWith("Tidegate") ? Number(response.headers.get("Retry-After")) : "sent";
     };
   return { limiter, call: startProcess(limiter), startProcess };

@@ -8,6 +8,7 @@ import { keyValueStore } from "tidegate/key-value";
 import { eventually } from "tidegate-test-support/eventually";
 import { createMapDatabase } from "tidegate-test-support/map-database";
 import { test } from "vitest";
+import { systemTimer } from "../../../src/runtime/system.ts";
 import { CENTURY } from "./support.ts";
 
 const ONE_WAY_MS = 50;
@@ -19,7 +20,9 @@ const policy = {
 test.for([1, 3])(
   "%i processes charge only the requests that they have served",
   async (count, context) => {
-    const database = createMapDatabase(() => new Promise((resolve) => setTimeout(resolve, ONE_WAY_MS)));
+    const database = createMapDatabase(
+      () => new Promise<void>((resolve) => systemTimer.after(ONE_WAY_MS, resolve)),
+    );
     const limiters = Array.from({ length: count }, () =>
       createLimiter({
         store: keyValueStore(database),
