@@ -3,6 +3,7 @@
 
 export { countUpTo, setNewest } from "../platform/collections.ts";
 export { groupBy, withResolvers } from "../platform/es2024.ts";
+export { adviseHeap, HEAP_BYTES } from "../platform/heap.ts";
 export { LargeMap } from "../platform/large-map.ts";
 export { messageOf } from "../platform/message-of.ts";
 export { IS_NODE } from "../platform/node-module.ts";

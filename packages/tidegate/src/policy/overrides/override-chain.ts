@@ -67,8 +67,9 @@ export function readEntry(
   // This checks all options, and returns the end.
   const untilUs = readOverride(field, options);
   const hasLimits = !options.blocked && !options.unlimited;
-  const effect = hasLimits ? effects.getOrCompile(field, options) : undefined;
-  return { options: frozenCopy(options), untilUs, effect, next, isOption: false };
+  const copy = frozenCopy(options);
+  const effect = hasLimits ? effects.getOrCompile(field, copy) : undefined;
+  return { options: copy, untilUs, effect, next, isOption: false };
 }
 
 /** The caller may change its object later. A frozen one needs no copy, which matters with 100,000 of them. */

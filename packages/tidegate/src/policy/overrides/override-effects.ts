@@ -2,20 +2,64 @@
 // different effects, so equal overrides share one. Effects are reference-counted, and dropped with their last override.
 
 import type { FieldName } from "../../options/problem.ts";
+import type { LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideLimits } from "./compile-override.ts";
+import { type Compilable, compiledEffects } from "./compiled-effects.ts";
 import { effectText } from "./overrides.ts";
-
-export interface SharedEffect extends OverrideLimits {
-  /** Equal for overrides with the same plan and limits. */
-  readonly text: string;
-  /** The number of overrides that have it. Only OverrideEffects writes it. */
-  users: number;
-}
 
 /** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
 export type CompileOverride = (field: FieldName, override: OverrideOptions) => OverrideLimits;
+
+/** An effect with limits may lose its compiled form at any time, and then compiles it again. */
+export class SharedEffect implements Compilable {
+  /** Equal for overrides with the same plan and limits. */
+  readonly text: string;
+  /** The number of overrides that have it. Only OverrideEffects writes it. */
+  users = 0;
+  compiled: OverrideLimits | undefined;
+  readonly #field: FieldName;
+  readonly #override: OverrideOptions;
+  readonly #compile: CompileOverride;
+
+  /** @throws TidegateError INVALID_OPTION */
+  constructor(text: string, field: FieldName, override: OverrideOptions, compile: CompileOverride) {
+    this.text = text;
+    this.#field = field;
+    this.#override = override;
+    this.#compile = compile;
+    this.#compileAndKeep();
+  }
+
+  get limits(): LimitSet {
+    return this.#get().limits;
+  }
+
+  get replaced(): OverrideLimits["replaced"] {
+    return this.#get().replaced;
+  }
+
+  get pin(): OverrideLimits["pin"] {
+    return this.#get().pin;
+  }
+
+  limitsFor(chosen: LimitSet): LimitSet {
+    return this.#get().limitsFor(chosen);
+  }
+
+  #get(): OverrideLimits {
+    return this.compiled ?? this.#compileAndKeep();
+  }
+
+  #compileAndKeep(): OverrideLimits {
+    const compiled = this.#compile(this.#field, this.#override);
+    this.compiled = compiled;
+    // Without limits, an effect only points to its plan.
+    if (this.#override.limits !== undefined) compiledEffects?.add(this);
+    return compiled;
+  }
+}
 
 /** Maximum number of effects in the cache of recent ones. */
 const MAX_RECENT = 32;
@@ -39,13 +83,13 @@ export class OverrideEffects {
     this.#compile = compile;
   }
 
-  /** Returns the effect of an override. Call hold() if the override is stored. */
+  /** Returns the effect of an override, which must not change later. Call hold() if the override is stored. */
   getOrCompile(field: FieldName, override: OverrideOptions): SharedEffect {
     const text = effectText(override);
     const known = this.#inUse.get(text) ?? this.#recent.get(text);
     if (known !== undefined) return known;
 
-    const effect = { ...this.#compile(field, override), text, users: 0 };
+    const effect = new SharedEffect(text, field, override, this.#compile);
     if (this.#recent.size >= MAX_RECENT) this.#recent.clear();
     this.#recent.set(text, effect);
     return effect;

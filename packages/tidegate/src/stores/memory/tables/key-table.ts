@@ -2,8 +2,9 @@
 // key's limits. The numbers are in chunks of typed arrays, so a million keys cost the garbage collector nothing, and
 // growth copies nothing.
 //
-// For example, with 2 numbers for each key and 1,024 slots in a chunk, slot 1,025 has the numbers 2 and 3 of the second
-// chunk. Anything that is not a number, such as a log or a block, is kept by slot in SlotExtras.
+// A store may have thousands of tables with a few keys each. So the first chunk has only slot 1, the second has the
+// slots 2 and 3, and so they double up to 1,024 slots. Anything that is not a number, such as a log or a block, is kept
+// by slot in SlotExtras.
 //
 // A key's metadata is its block, the limits that its last request chose, and its counts under earlier limits. A table
 // is called mixed once any key has metadata, or other limits than the rest.
@@ -26,7 +27,7 @@ import { mapLimits, type State, widthOf } from "../../../algorithms/state/state.
 import { LargeMap } from "../../../platform/large-map.ts";
 import type { MemoryUsage } from "./shared-values.ts";
 import { SlotExtras } from "./slot-extras.ts";
-import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotFlags } from "./slot-flags.ts";
+import { CHUNK_BITS, CHUNK_SLOTS, SlotFlags } from "./slot-flags.ts";
 
 type Limits = readonly CompiledLimit[];
 
@@ -80,7 +81,6 @@ export class KeyTable {
     this.#width = widthOf(limits);
     this.#usage = usage;
     this.#extras = new SlotExtras(usage);
-    this.#addChunk();
   }
 
   // Finding and reading keys
@@ -117,8 +117,9 @@ export class KeyTable {
 
   /** Returns a view of the slot: a change of its numbers changes the key. */
   stateOf(slot: number, now: number): State {
-    const numbers = this.#chunks[slot >> CHUNK_BITS]!;
-    const at = (slot & CHUNK_MASK) * this.#width;
+    const bits = chunkBitsOf(slot);
+    const numbers = this.#chunks[chunkIndexOf(slot, bits)]!;
+    const at = (slot & ((1 << bits) - 1)) * this.#width;
     return { numbers, at, now, entries: this.#extras.entries?.[slot], index: 0 };
   }
 
@@ -163,7 +164,8 @@ export class KeyTable {
   /** Adds a key with a copy of its state. The caller has made room, and has copied the key with ownCopy(). */
   insert(key: CountName, limits: Limits, state: State): number {
     const slot = this.#freeSlots.pop() ?? this.keys.length;
-    if (slot >> CHUNK_BITS === this.#chunks.length) this.#addChunk();
+    const bits = chunkBitsOf(slot);
+    this.#chunks[chunkIndexOf(slot, bits)] ??= new Float64Array((1 << bits) * this.#width);
 
     this.keys[slot] = key;
     this.#slots.set(key, slot);
@@ -197,17 +199,13 @@ export class KeyTable {
       if (this.keys[slot] === undefined || this.resetAfter(slot, now) > 0) continue;
 
       this.remove(slot);
-      // Half of the first chunk must stay free, or a table of steady size would shrink and grow in turn.
-      const isMostlyEmpty = this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2;
+      // Half of the slots must be free, or a table of steady size would shrink and grow in turn.
+      const isMostlyEmpty = this.keys.length > CHUNK_SLOTS && this.size < CHUNK_SLOTS / 2;
       if (isMostlyEmpty) this.#shrink();
     }
   }
 
-  #addChunk(): void {
-    this.#chunks.push(new Float64Array(CHUNK_SLOTS * this.#width));
-  }
-
-  /** Moves all keys to the first chunk, and releases the others. */
+  /** Moves all keys to the first slots, and releases the other chunks. */
   #shrink(): void {
     const copies = [];
     for (const [key, slot] of [...this.#slots.entries()]) {
@@ -218,7 +216,7 @@ export class KeyTable {
     }
 
     this.keys.length = FIRST_SLOT;
-    this.#chunks.length = 1;
+    this.#chunks.length = 0;
     this.#freeSlots.length = 0;
     this.#denied = new SlotFlags();
     this.#extras = new SlotExtras(this.#usage);
@@ -368,6 +366,16 @@ export class KeyTable {
     this.#extras.setMetadata(slot, metadata);
     if (this.#extras.metadata !== undefined) this.isMixed = true;
   }
+}
+
+/** The chunk of a slot has 2 to the power of this many slots. */
+function chunkBitsOf(slot: number): number {
+  return Math.min(31 - Math.clz32(slot), CHUNK_BITS);
+}
+
+/** There is one chunk of each smaller size before the first of the slot's size. */
+function chunkIndexOf(slot: number, chunkBits: number): number {
+  return chunkBits + (slot >> chunkBits) - 1;
 }
 
 /** Returns the size of a key without entries and metadata. A number takes 8 bytes, and a character up to 2. */

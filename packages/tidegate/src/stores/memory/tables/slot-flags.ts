@@ -4,7 +4,7 @@
 /** The high bits of a slot are the number of its chunk, and the low CHUNK_BITS are its position in that chunk. */
 export const CHUNK_BITS = 10;
 export const CHUNK_SLOTS = 1 << CHUNK_BITS;
-export const CHUNK_MASK = CHUNK_SLOTS - 1;
+const CHUNK_MASK = CHUNK_SLOTS - 1;
 
 export class SlotFlags {
   readonly #chunks: (Uint8Array | undefined)[] = [];
