@@ -34,6 +34,8 @@ export {
   type PublishedPolicy,
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
+export { HeapBudget } from "./changes/heap-budget.ts";
+export { CHANGE_BYTES, OVERRIDE_BYTES, weighEffect, weighPolicies } from "./changes/heap-use.ts";
 export {
   byPrecedence,
   findReplacedLayer,

@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "tidegate/internal/platform";
-import type { FilePolicy } from "tidegate-control";
+import { type FilePolicy, weighPolicies } from "tidegate-control";
 import { inSlices, nextTick } from "tidegate-control/base";
 import { type FileProblem, formatProblem } from "tidegate-schema";
 import { valueAt } from "./config/settings.ts";
@@ -11,6 +11,7 @@ import { type Configuration, SETTINGS } from "./configuration.ts";
 import { findRejections, RELOADABLE_KEYS } from "./configuration-rejections.ts";
 import type { Amendment } from "./frontends/frontend.ts";
 import { createPolicyRules, NAMED_FRONTENDS } from "./frontends/frontends.ts";
+import { requireRoomToReload } from "./node/changes/log-capacity.ts";
 import type { Reload } from "./node/changes/reload-log.ts";
 import type { ServiceNode } from "./node/service-node.ts";
 
@@ -35,7 +36,7 @@ export class Reloader {
 
   /** The configuration from the last file that was accepted. */
   #lastGood: Configuration;
-  #amendment: Amendment<Configuration> = () => ({});
+  #amendment: Amendment<Configuration> | undefined;
   /** `#lastGood` with the amendment. */
   #inForce: Configuration;
   /**
@@ -75,11 +76,11 @@ export class Reloader {
       return undefined;
     }
 
-    const amended = { ...next, ...this.#amendment(next) };
+    const amended = { ...next, ...this.#amendment?.(next) };
     const { policies } = this.#node.control;
     const before = { configuration: this.#lastGood, policies: policies.listFile() };
     try {
-      await this.#putInForce(amended, warnings);
+      await this.#putInForce(amended, { warnings });
     } catch (error) {
       this.#reject([messageOf(error)]);
       return undefined;
@@ -108,16 +109,30 @@ export class Reloader {
   /** Replaces the amendment, and returns the configuration in force. If it rejects, nothing has changed. */
   async amend(amendment: Amendment<Configuration>): Promise<Configuration> {
     const amended = { ...this.#lastGood, ...amendment(this.#lastGood) };
-    await this.#putInForce(amended);
+    // The first amendment completes the start. If it were rejected, the service would lack these limits for good.
+    await this.#putInForce(amended, { isStart: this.#amendment === undefined });
     this.#amendment = amendment;
     return amended;
   }
 
   /** Applies all policies, or rejects and applies none. */
-  async #putInForce(next: Configuration, warnings: readonly string[] = []): Promise<void> {
-    const { control, logger, timers } = this.#node;
-    const { policies } = control;
+  async #putInForce(
+    next: Configuration,
+    {
+      warnings = [],
+      isStart = false,
+    }: { warnings?: readonly string[] | undefined; isStart?: boolean },
+  ): Promise<void> {
+    const { control, logger, timers, sharedClock } = this.#node;
+    const { policies, changes } = control;
     const oldHash = policies.fileHash;
+
+    const nextBytes = await inSlices(weighPolicies(next.policies), timers);
+    const nowMs = sharedClock.nowMs();
+    await inSlices(
+      requireRoomToReload(changes.log, policies.heap, { nextBytes, isStart, nowMs }),
+      timers,
+    );
 
     // With thousands of rules, each of these steps takes some milliseconds. Requests run in between.
     await nextTick(timers);
@@ -129,6 +144,7 @@ export class Reloader {
     const rules = createPolicyRules(next, this.#atStart);
     await nextTick(timers);
     const changed = await policies.setFile(next, rules);
+    policies.heap.fileBytes = nextBytes;
 
     const { fileHash } = policies;
     if (changed.length > 0) {

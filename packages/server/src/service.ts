@@ -39,6 +39,8 @@ export interface Service {
    * restart. Problems change nothing: they are logged, and shown on the dashboard.
    */
   reload(loaded: Reloaded): Promise<void>;
+  /** Estimates the memory that the policies and the changes made at run time take, in bytes. */
+  heldBytes(): number;
   /**
    * Stops the service: readiness becomes false. After `drain.delay`, the ports accept no new connections, and calls in
    * flight have `drain.timeout` to finish. Then everything is closed. Repeated calls return the same promise.
@@ -61,6 +63,8 @@ export interface ServicePorts {
   readonly clock?: Clock;
   /** The timer of the limiter. */
   readonly timer?: Timer;
+  /** The size of the heap, from which the limits on policies and changes follow. */
+  readonly heapBytes?: number;
   /** Returns the admin token, if the configuration names no admin. By default, each start has a new one. */
   readonly openAdminToken?: (logger: Logger) => string;
 }
@@ -128,6 +132,7 @@ export async function startWithFrontends(
     },
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
+    heldBytes: () => node.control.policies.heap.fileBytes + node.control.changes.log.heapBytes,
     async reload(loaded) {
       if (drained === undefined) await reload(loaded);
     },

@@ -7,6 +7,7 @@ export { PlainHistogram } from "./plain-histogram.ts";
 export { createQueue } from "./queue.ts";
 export { drawBytes } from "./random.ts";
 export {
+  atOnce,
   createPause,
   createSlicer,
   inSlices,

@@ -20,6 +20,7 @@ import {
   weightOf,
 } from "./change.ts";
 import { Delivery } from "./delivery.ts";
+import { CHANGE_BYTES } from "./heap-use.ts";
 import { LatestChanges } from "./latest-changes.ts";
 import { byPrecedence } from "./layers.ts";
 import type { PolicyRules } from "./policy-rules.ts";
@@ -73,6 +74,16 @@ export class ChangeLog {
   /** The size of all changes, as JSON. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** An estimate of the heap that this log takes. */
+  get entryBytes(): number {
+    return this.#bytes + CHANGE_BYTES * this.#changes.length;
+  }
+
+  /** The same, together with the policies and overrides that its changes put in force. */
+  get heapBytes(): number {
+    return this.entryBytes + this.#latest.effectBytes;
   }
 
   head(): LogHead {

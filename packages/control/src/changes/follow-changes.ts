@@ -58,7 +58,7 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
   }
   const hasOutage = () => options.readiness?.hasOutage() === true;
   const sharedLog = new SharedLog(
-    { file, timers, sharedClock, problems, changed: applyChanges, hasOutage },
+    { file, timers, sharedClock, problems, changed: applyChanges, hasOutage, heap: policies.heap },
     log,
   );
 

@@ -3,8 +3,11 @@
 import { canonicalKey } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
 import { type Change, type ChangeTarget, inOrder } from "./change.ts";
+import { weighEffect } from "./heap-use.ts";
 
 export class LatestChanges {
+  /** The heap that the effects of these changes take. Only this class writes it. */
+  effectBytes = 0;
   /** By policy, and then by the name of the target. */
   readonly #byPolicy = new Map<string, LargeMap<Change>>();
 
@@ -25,8 +28,11 @@ export class LatestChanges {
     const byTarget = this.#byPolicy.get(change.policy) ?? new LargeMap<Change>();
     const name = nameOfTarget(change);
     const last = byTarget.get(name);
-    if (last === undefined || inOrder(change, last) > 0) byTarget.set(name, change);
+    if (last !== undefined && (last === change || inOrder(change, last) <= 0)) return;
+
+    byTarget.set(name, change);
     this.#byPolicy.set(change.policy, byTarget);
+    this.effectBytes += weighEffect(change) - (last === undefined ? 0 : weighEffect(last));
   }
 
   /** Does nothing unless this very change is the last of its target. */
@@ -36,6 +42,7 @@ export class LatestChanges {
     if (byTarget?.get(name) !== change) return;
 
     byTarget.delete(name);
+    this.effectBytes -= weighEffect(change);
     if (byTarget.size === 0) this.#byPolicy.delete(change.policy);
   }
 }

@@ -2,9 +2,10 @@
 
 import { type IncomingMessage, request as requestPlainly } from "node:http";
 import { request as requestSecurely } from "node:https";
-import { text as readText } from "node:stream/consumers";
+import { buffer as readBytes } from "node:stream/consumers";
 import { redactUrl } from "tidegate/internal/options";
 import { formatDuration } from "../base/words.ts";
+import { requireRoomForResponse } from "./command-room.ts";
 import { CommandError, type Context } from "./context.ts";
 import { distrustError, readCredentials } from "./credentials.ts";
 
@@ -56,9 +57,12 @@ export async function askService(
       send(`${base}${path}`, options, resolve).on("error", reject).end(body);
     });
     const status = response.statusCode!;
-    const text = await readText(response);
+    const bytes = await readBytes(response);
+    requireRoomForResponse(base, bytes.length);
+    const text = new TextDecoder().decode(bytes);
     return { url: base, status, ok: status < 300, text, body: parseJson(text) };
   } catch (error) {
+    if (error instanceof CommandError) throw error;
     if (signal.aborted) {
       throw new CommandError(`${base} did not answer within ${formatDuration(TIMEOUT_MS)}`);
     }

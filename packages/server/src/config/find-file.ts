@@ -1,20 +1,19 @@
 // Finds and reads the configuration file.
 
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { resolve } from "node:path";
 import { show } from "tidegate/internal/options";
 import { type FileProblem, whyUnreadable } from "tidegate-schema";
 import { CONFIG_VARIABLE, type Environment } from "./environment.ts";
+import { FileRoom, type HeapTarget } from "./file-room.ts";
+import { MAX_FILE_BYTES, readFileUpTo } from "./read-file.ts";
 import { readFileVersion } from "./watch-files.ts";
 
 /** The file to read if none is named. */
 export const DEFAULT_FILE = "tidegate.yaml";
 
-/** For the main file and each `overridesFile`. Twice the size of all changes made at run time, so an export fits. */
-export const MAX_FILE_BYTES = 256 * 2 ** 20;
-
 /** The sources of a configuration. */
-export interface LoadOptions {
+export interface LoadOptions extends HeapTarget {
   /** The file named on the command line. It overrides TIDEGATE_CONFIG, which overrides tidegate.yaml. */
   readonly file?: string | undefined;
   readonly environment: Environment;
@@ -36,7 +35,8 @@ export type FoundFile = {
   | { readonly state: "absent"; readonly warnings: readonly string[] }
 );
 
-export function findFile({ file, environment, directory }: LoadOptions): FoundFile {
+export function findFile(options: LoadOptions): FoundFile {
+  const { file, environment, directory } = options;
   const inVariable = environment[CONFIG_VARIABLE]?.trim() || undefined;
   const named = file ?? inVariable;
   const name = named ?? DEFAULT_FILE;
@@ -44,7 +44,9 @@ export function findFile({ file, environment, directory }: LoadOptions): FoundFi
   const version = [path, readFileVersion(path)] as const;
 
   try {
-    return { state: "read", name, version, bytes: readFileSync(path) };
+    const bytes = readFileUpTo(MAX_FILE_BYTES, path);
+    new FileRoom(options).requireForYaml(bytes);
+    return { state: "read", name, version, bytes };
   } catch (error) {
     const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
     if (isMissing && named === undefined) {

@@ -12,6 +12,7 @@ import {
 } from "tidegate-schema";
 import type { YamlFile } from "tidegate-schema/yaml";
 import type { Environment } from "./environment.ts";
+import { FileRoom, type HeapTarget } from "./file-room.ts";
 import { type CsvRows, nameOverride } from "./override-names.ts";
 import { defaultsOf, locateProblem, parseSources } from "./parse-sources.ts";
 import {
@@ -42,7 +43,7 @@ type Changed<Settings> = { readonly [Key in keyof Settings]?: Settings[Key] | un
 type Data = Record<string | number, unknown>;
 
 /** The input of a load. */
-export interface Sources {
+export interface Sources extends HeapTarget {
   /** The content of `file`, or an object that stands for it. */
   readonly data: unknown;
   readonly file?: YamlFile | undefined;
@@ -58,6 +59,8 @@ export class Loading<Settings = unknown> {
   readonly sources: Sources;
   /** The valid settings. An invalid value has its default, or is missing. */
   readonly settings: Settings;
+  /** Judges whether the files of this load fit into memory. */
+  readonly room: FileRoom;
   // The findings. A problem rejects the configuration; the others are only logged.
 
   readonly problems: FileProblem[];
@@ -84,6 +87,7 @@ export class Loading<Settings = unknown> {
   constructor(schema: Schema<Settings>, sources: Sources) {
     const parsed = parseSources(schema, sources);
     this.sources = sources;
+    this.room = new FileRoom(sources);
     this.settings = parsed.settings;
     this.problems = parsed.problems;
     this.variables = parsed.variables;

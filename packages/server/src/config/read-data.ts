@@ -3,8 +3,9 @@
 import { concurrency, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
 import { YamlFile } from "tidegate-schema/yaml";
 import { merge } from "../base/merge.ts";
-import { type FoundFile, type LoadOptions, MAX_FILE_BYTES } from "./find-file.ts";
+import type { FoundFile, LoadOptions } from "./find-file.ts";
 import type { Sources } from "./loading.ts";
+import { MAX_FILE_BYTES } from "./read-file.ts";
 
 /** The policies of a service without a file. tidegate.example.yaml explains them; a test compares the two. */
 export const EXAMPLE_POLICIES: Readonly<Record<string, PolicyOptions>> = {

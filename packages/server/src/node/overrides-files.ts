@@ -1,13 +1,12 @@
 // Reads the `overridesFile` of a policy: a CSV file whose rows give keys their plans.
 
-import { readFileSync, statSync } from "node:fs";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
 import { canonicalKey, describeProblem, didYouMean, show } from "tidegate/internal/options";
 import { overrideEntries, parsePart, type ReportProblem, whyUnreadable } from "tidegate-schema";
-import { MAX_FILE_BYTES } from "../config/find-file.ts";
 import type { Loading } from "../config/loading.ts";
 import { type CsvRows, nameOverride } from "../config/override-names.ts";
 import { type CsvRow, readCsvRows } from "../config/overrides-csv.ts";
+import { MAX_FILE_BYTES, readFileUpTo } from "../config/read-file.ts";
 
 /** A file that names the wrong plans may have a problem in each row. */
 const MAX_PROBLEMS = 100;
@@ -129,9 +128,11 @@ function describeUnknownPlan(plan: string, policy: string, knownPlans: readonly 
 function readFile(file: string, name: string, loading: Loading): Buffer | undefined {
   const path = loading.watch(file);
 
-  let reason = `it has more than ${MAX_FILE_BYTES} bytes`;
+  let reason: string;
   try {
-    if (statSync(path).size <= MAX_FILE_BYTES) return readFileSync(path);
+    const bytes = readFileUpTo(MAX_FILE_BYTES, path);
+    loading.room.requireForRows(bytes);
+    return bytes;
   } catch (error) {
     reason = whyUnreadable(error);
   }

@@ -116,6 +116,14 @@ export const policyFeature = {
     requireSomePolicy(settings, loading);
     requirePolicy(settings, "defaultPolicy", settings.defaultPolicy, loading);
 
+    const { problem, warning } = loading.room.judge(settings.policies);
+    if (warning !== undefined) loading.warnings.push(warning);
+    if (problem !== undefined) {
+      // Validation compiles each policy, which may not fit either.
+      loading.problems.push({ message: problem });
+      return;
+    }
+
     for (const [name, options] of Object.entries(settings.policies)) {
       validatePolicy(name, options, settings, loading);
       warnAboutPolicy(name, options, coordinationOf(settings, options), loading);

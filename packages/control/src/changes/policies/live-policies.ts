@@ -21,6 +21,7 @@ import {
   type PolicySource,
   type PublishedPolicy,
 } from "../file-policies.ts";
+import { HeapBudget } from "../heap-budget.ts";
 import type { KeyForm, KeyHasher, PolicyRules } from "../policy-rules.ts";
 import type { Problems } from "../problems.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -41,6 +42,8 @@ export interface LivePoliciesOptions extends PolicyTableOptions, PolicyUpdaterOp
   readonly timers: Timers;
   readonly sharedClock: SharedClock;
   readonly problems: Problems;
+  /** Default: the whole heap of this process. */
+  readonly heap?: HeapBudget;
 }
 
 type PublishedPolicies = ReadonlyMap<string, PublishedPolicy>;
@@ -51,6 +54,7 @@ const MAX_SHOWN_PROBLEMS = 20;
 export class LivePolicies {
   /** The policies in force. */
   readonly byName: ReadonlyMap<string, LivePolicy>;
+  readonly heap: HeapBudget;
   /** The revision of the log that the policies reflect. */
   revision = 0;
   /** Where the policies of the current file come from. */
@@ -68,6 +72,7 @@ export class LivePolicies {
 
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
+    this.heap = options.heap ?? new HeapBudget();
     this.#clock = new WatchedClock(options.sharedClock);
     this.#table = new PolicyTable(options);
     this.#updater = new PolicyUpdater(this.#table, options, rules, () => this.#clock.nowMs());

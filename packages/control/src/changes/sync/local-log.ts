@@ -10,6 +10,7 @@ import { type LogHead, type LogPage, type LogWrite, NO_LOG } from "../../cluster
 import type { SharedClock } from "../../cluster/shared-clock.ts";
 import { type Change, parseChange } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
+import type { HeapBudget } from "../heap-budget.ts";
 import type { Problems } from "../problems.ts";
 
 export interface LocalLogOptions {
@@ -18,6 +19,8 @@ export interface LocalLogOptions {
   readonly timers: Timers;
   readonly sharedClock: SharedClock;
   readonly problems: Problems;
+  /** Bounds the changes that this copy takes from others. */
+  readonly heap?: HeapBudget;
   /** Gets the changes that were added, and those that were dropped as the last of their target. Never rejects. */
   readonly changed: (added: readonly Change[], dropped: readonly Change[]) => Promise<void>;
 }
@@ -55,7 +58,10 @@ export class LocalLog {
         timers,
       );
       const changes = received.filter((change) => log.lacks(change));
-      if (changes.length > 0) await file?.save(log, changes);
+      if (changes.length > 0) {
+        this.requireRoom();
+        await file?.save(log, changes);
+      }
       await this.#add(changes);
 
       const removedIds = new Set(removed.map(([, text]) => parseChange(text).id));
@@ -66,6 +72,14 @@ export class LocalLog {
       if (head !== undefined) await this.#adoptHead(head);
       return true;
     });
+  }
+
+  /** @throws Error if the heap is full. A node with a larger one may have accepted more than this copy can hold. */
+  requireRoom(): void {
+    const { heap } = this.#options;
+    const changeBytes = this.#log.heapBytes;
+    if (heap === undefined || changeBytes <= heap.maxBytesTo("receive")) return;
+    throw new Error(`this process has no memory for more changes: ${heap.advise({ changeBytes })}`);
   }
 
   /** Adds the changes that this copy lacks, in memory. */

@@ -85,6 +85,7 @@ async function pull(
   recordClock(context, replica, page, askedAtMs);
 
   for (;;) {
+    if (page.entries.length > 0) local.requireRoom();
     const parsed = await inSlices(mapSteps(page.entries, parse), timers);
     const changes = parsed.filter((change) => change !== undefined);
     await local.add(changes);

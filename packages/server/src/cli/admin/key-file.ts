@@ -1,12 +1,12 @@
 // The keys for `tidegate usage --keys`: one on each line, or the column "key" of a CSV file.
 
-import { readFile } from "node:fs/promises";
 import { resolve } from "node:path";
-import { buffer } from "node:stream/consumers";
 import { show } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import { unescapeFormula } from "../../base/csv.ts";
 import { csvError, readCsv } from "../../config/read-csv.ts";
+import { MAX_FILE_BYTES, readFileUpTo, readStreamUpTo } from "../../config/read-file.ts";
+import { requireRoomForKeys } from "../command-room.ts";
 import type { Context } from "../context.ts";
 
 /** A space beside a key, or a CR inside it, would make it another key, whose usage is 0. */
@@ -59,10 +59,15 @@ function readRow(fields: readonly string[], header: readonly string[]): string {
 }
 
 async function readBytes(file: string, { directory, openStdin }: Context): Promise<Buffer> {
+  let bytes: Buffer;
   try {
-    if (file === "-" && openStdin) return await buffer(openStdin());
-    return await readFile(resolve(directory, file));
+    bytes =
+      file === "-" && openStdin
+        ? await readStreamUpTo(MAX_FILE_BYTES, openStdin())
+        : readFileUpTo(MAX_FILE_BYTES, resolve(directory, file));
   } catch (error) {
     throw new Error(`the file ${show(file)} cannot be read: ${whyUnreadable(error)}`);
   }
+  requireRoomForKeys(show(file), bytes);
+  return bytes;
 }

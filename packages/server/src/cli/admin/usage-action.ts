@@ -4,6 +4,7 @@
 import { writeCsvLine } from "../../base/csv.ts";
 import { formatNumber, printable } from "../../base/words.ts";
 import type { KeyList, UsageReport, UsageRow } from "../../node/reports/usage-resources.ts";
+import { requireRoomForUsage } from "../command-room.ts";
 import { withProgress } from "../progress.ts";
 import { type AdminClient, policyPath } from "./admin-client.ts";
 import { readKeyFile } from "./key-file.ts";
@@ -31,20 +32,30 @@ export async function usage(client: AdminClient, policy: string): Promise<string
       ? await listKeysWithOverrides(client, policy)
       : await readKeyFile(file, client.context);
 
-  const rows: UsageRow[] = [];
+  // Rows take several times the memory of their text, so each batch is written at once.
+  const parts: string[] = [];
   await withProgress(client.context.stderr, async (reportProgress) => {
     let done = 0;
+    let length = 0;
     for (const batch of splitIntoBatches(keys)) {
       const path = `${policyPath(policy)}/usage`;
       const report = await client.read<UsageReport>(path, { keys: batch, previous });
-      rows.push(...report.rows);
+      const part = json ? writeJsonRows(report.rows) : report.rows.map(writeRow).join("");
+      parts.push(part);
       done += batch.length;
+      length += part.length;
+      requireRoomForUsage(keys.length, (length / done) * keys.length);
       reportProgress(`reading ${formatNumber(keys.length)} keys`, done / keys.length);
     }
   });
 
-  if (json) return `${printable(JSON.stringify({ policy, rows }))}\n`;
-  return writeCsvLine(COLUMNS) + rows.map(writeRow).join("");
+  if (json) return `{"policy":${printable(JSON.stringify(policy))},"rows":[${parts.join()}]}\n`;
+  return writeCsvLine(COLUMNS) + parts.join("");
+}
+
+/** Returns the items of a list, without its brackets. Each key has at least one row. */
+function writeJsonRows(rows: readonly UsageRow[]): string {
+  return printable(JSON.stringify(rows).slice(1, -1));
 }
 
 async function listKeysWithOverrides(client: AdminClient, policy: string): Promise<string[]> {

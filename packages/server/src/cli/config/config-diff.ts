@@ -31,7 +31,8 @@ export async function diffConfig(
   context: Context,
 ): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
-  const loaded = await loadConfiguration({ file, environment, directory });
+  // As in a reload, the file must leave room for the policies of the service.
+  const loaded = await loadConfiguration({ file, environment, directory, heldBytes: 0 });
   if ("problems" in loaded) failWithProblems(loaded, context);
   reportWarnings(loaded.warnings, stderr);
 

@@ -24,11 +24,13 @@ type OnFilesRead = (versions: LoadedConfiguration["versions"]) => void;
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
  * @param options `file` is undefined if there is none yet. `versions` are those of the first load.
+ * @param heldBytes returns the size of the policies and changes in memory.
  */
 export function followFile(
   { versions, ...options }: LoadOptions & Pick<LoadedConfiguration, "versions">,
   timers: Timers,
   apply: Apply,
+  heldBytes = () => 0,
 ): { readonly reload: () => void; readonly stop: () => void } {
   const watched = new Map(versions);
   // A new configuration may name other files than the one before.
@@ -37,7 +39,7 @@ export function followFile(
     for (const [path, version] of latest) watched.set(path, version);
   };
 
-  const loader = new Loader(options, watchInstead, apply);
+  const loader = new Loader(options, watchInstead, apply, heldBytes);
   const stop = watchFiles(
     watched,
     timers,
@@ -52,6 +54,7 @@ class Loader {
   readonly #options: LoadOptions;
   readonly #onFilesRead: OnFilesRead;
   readonly #apply: Apply;
+  readonly #heldBytes: () => number;
   readonly #queue = createQueue();
 
   /** Undefined until a file is found. From then on, each load asks for that file, and fails if it is missing. */
@@ -61,7 +64,13 @@ class Loader {
   /** The latest load, while its files may be half written. */
   #provisional: Reloaded | undefined;
 
-  constructor(options: LoadOptions, onFilesRead: OnFilesRead, apply: Apply) {
+  constructor(
+    options: LoadOptions,
+    onFilesRead: OnFilesRead,
+    apply: Apply,
+    heldBytes: () => number,
+  ) {
+    this.#heldBytes = heldBytes;
     this.#options = options;
     this.#onFilesRead = onFilesRead;
     this.#apply = apply;
@@ -92,8 +101,13 @@ class Loader {
   }
 
   async #load(hasJustChanged: boolean): Promise<Reloaded> {
-    const loaded = await loadInWorker({ ...this.#options, file: this.#file });
-    this.#onFilesRead(loaded.versions);
+    const loaded = await loadInWorker({
+      ...this.#options,
+      file: this.#file,
+      heldBytes: this.#heldBytes(),
+    });
+    // A load that has run out of memory cannot tell which files it has read.
+    if (loaded.versions.length > 0) this.#onFilesRead(loaded.versions);
     if ("problems" in loaded) return loaded;
 
     // Without a file or the variables of envoyproxy/ratelimit, the service has example policies. These are meant to

@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { MessageChannel } from "node:worker_threads";
+import { adviseHeap, HEAP_BYTES } from "tidegate/internal/platform";
 import { inSlices, systemTimers } from "tidegate-control/base";
 import { receivePieces } from "../../base/pieces.ts";
 import { startWorker } from "../../base/start-worker.ts";
@@ -21,13 +22,19 @@ export function loadAtStart(options: LoadOptions): Promise<LoadedConfiguration> 
 
 export async function loadAside(options: LoadOptions): Promise<LoadedConfiguration> {
   const { port1, port2: port } = new MessageChannel();
+  // The result must fit into the heap of this thread.
+  const forWorker = { heapBytes: HEAP_BYTES, ...options, environment: { ...options.environment } };
   const worker = startWorker(WORKER, {
-    workerData: { options: { ...options, environment: { ...options.environment } }, port },
+    workerData: { options: forWorker, port },
     transferList: [port],
   });
   try {
     await once(worker, "exit");
     return (await inSlices(receivePieces(port1), systemTimers)) as LoadedConfiguration;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ERR_WORKER_OUT_OF_MEMORY") throw error;
+    const message = `the configuration is too large to load: ${adviseHeap(2 * HEAP_BYTES)}`;
+    return { problems: [{ message }], warnings: [], versions: [] };
   } finally {
     port1.close();
   }

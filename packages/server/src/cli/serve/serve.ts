@@ -95,6 +95,7 @@ export async function serve(
     { ...foundFile, versions: loaded.versions },
     systemTimers,
     service.reload,
+    service.heldBytes,
   );
   reload = follower.reload;
 

@@ -8,6 +8,7 @@ import {
   type Follower,
   type FollowerOptions,
   followChanges,
+  HeapBudget,
   isAction,
   type LivePolicies,
   POLL_MS,
@@ -15,8 +16,9 @@ import {
   type Problems,
   runAction,
   TOPICS,
+  weighPolicies,
 } from "tidegate-control";
-import { type Logger, withoutOverlap } from "tidegate-control/base";
+import { atOnce, type Logger, withoutOverlap } from "tidegate-control/base";
 import type { Metric } from "../../telemetry/exposition.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
 import type { Database } from "../database/database.ts";
@@ -35,16 +37,19 @@ type ControlOptions = Omit<FollowerOptions, "applied" | "entries"> & {
   readonly limiter: Limiter;
   readonly database: Database | undefined;
   readonly metrics: MetricRegistry;
+  readonly heapBytes?: number | undefined;
 };
 
 /** More lines at once would hide the rest of the log. */
 const MAX_LINES = 20;
 
-/** @throws TidegateError INVALID_OPTION if the saved changes cannot be read. */
+/** @throws TidegateError INVALID_OPTION if the saved changes cannot be read, or are too large for the heap. */
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
   const { configuration, database, limiter, timers, sharedClock, logger, metrics } = options;
+  const heap = new HeapBudget(options.heapBytes);
+  heap.fileBytes = atOnce(weighPolicies(configuration.policies));
   const savedChanges = database === undefined ? undefined : new SavedChanges(database);
-  const savedLog = await savedChanges?.read();
+  const savedLog = await savedChanges?.read(heap);
 
   const batches = new RecentBatches();
   let isRepeated: ActionTest = () => false;
@@ -57,7 +62,7 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   // The follower reads the shared log, and applies its changes to the limiter's table of policies.
   const { entries } = contextOf(limiter);
   const follower = followChanges(
-    { ...options, entries, file: savedChanges, saved: savedLog, applied },
+    { ...options, entries, heap, file: savedChanges, saved: savedLog, applied },
     rules,
   );
   const { policies, changes, problems } = follower;

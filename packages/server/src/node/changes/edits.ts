@@ -83,7 +83,7 @@ export function* toChanges(
     yield;
   }
 
-  yield* requireRoom(log, changes, nowMs);
+  yield* requireRoom(log, changes, policies, nowMs);
   return changes;
 }
 

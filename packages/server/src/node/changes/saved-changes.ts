@@ -11,11 +11,18 @@ import {
   ChangeLog,
   DAMAGED,
   Delivery,
+  HeapBudget,
   PAGE_BYTES,
   parseChange,
   toJson,
 } from "tidegate-control";
 import { type Database, remedyFor, type Statement, setMeta } from "../database/database.ts";
+import {
+  requireRoomToApply,
+  requireRoomToRead,
+  type SavedSize,
+  SELECT_SIZE,
+} from "./saved-size.ts";
 
 const FORMAT = 2;
 const HEAD_ID = 0;
@@ -65,25 +72,30 @@ export class SavedChanges {
 
   /**
    * Returns this node's log, merged with those of the replicas in the same folder. Undefined if none has a log.
-   * @throws TidegateError INVALID_OPTION if this node's own log cannot be read.
+   * @throws TidegateError INVALID_OPTION if this node's own log cannot be read, or the heap is too small.
    */
-  async read(): Promise<ChangeLog | undefined> {
-    const logs: ChangeLog[] = [];
+  async read(heap = new HeapBudget()): Promise<ChangeLog | undefined> {
+    const database = this.#database;
 
+    // If a file is damaged, its size is unknown. Reading it then finds the damage.
+    const [ownSize] = await database.read<SavedSize>(SELECT_SIZE).catch(() => []);
+    requireRoomToRead(heap, { path: database.path, size: ownSize, heldBytes: 0 });
     const own = await this.#readOwn();
     if (own !== undefined) {
       this.#checkpoint = createCheckpoint(own.log, own.range, own.log.changes.length);
-      logs.push(own.log);
     }
 
-    for (const path of this.#database.others) {
+    // Each replica has its own copy of most changes. Merging them one by one frees those copies.
+    let merged = own?.log;
+    for (const path of database.others) {
+      const [size] = await database.peek<SavedSize>(path, SELECT_SIZE).catch(() => []);
+      requireRoomToRead(heap, { path, size, heldBytes: merged?.entryBytes ?? 0 });
       const replica = await this.#readReplica(path);
-      if (replica !== undefined) {
-        logs.push(replica.log);
-      }
+      if (replica !== undefined) merged = mergeLogs(merged, replica.log);
     }
 
-    return mergeLogs(logs);
+    if (merged !== undefined) requireRoomToApply(heap, database.path, merged.heapBytes);
+    return merged;
   }
 
   /**
@@ -220,15 +232,14 @@ function* toPages(changes: readonly Change[]): Generator<string> {
 }
 
 /** A stale log may hold changes that another has compacted away. The most recently compacted log rejects those. */
-function mergeLogs(logs: readonly ChangeLog[]): ChangeLog | undefined {
-  const [latest, ...others] = logs.toSorted((a, b) => b.compactedAt.localeCompare(a.compactedAt));
-  if (latest === undefined) {
-    return undefined;
+function mergeLogs(first: ChangeLog | undefined, second: ChangeLog): ChangeLog {
+  if (first === undefined) {
+    return second;
   }
 
-  for (const other of others) {
-    addMissing(latest, other.changes);
-  }
+  const [latest, other] =
+    second.compactedAt > first.compactedAt ? [second, first] : [first, second];
+  addMissing(latest, other.changes);
   return latest;
 }
 

@@ -1,12 +1,33 @@
 // Lets Limiter.usage() read thousands of keys without holding up checks. The client of the service shares this code.
 
 import type { CallOptions, KeyRequest } from "../../limiter.ts";
+import { invalid } from "../../options/problem.ts";
+import { HEAP_BYTES } from "../../platform/heap.ts";
 import { isList, validateRequests } from "../../policy/request.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import { runCall } from "../abort.ts";
 
 /** The number of keys that are read at once. */
 const BATCH_SIZE = 100;
+
+/** The heap for each key of a list. Its result takes up to 2 kB, and the application needs the rest. */
+const HEAP_PER_KEY = 2_048;
+
+export function maxUsageKeys(heapBytes = HEAP_BYTES): number {
+  return Math.floor(heapBytes / HEAP_PER_KEY);
+}
+
+function requireRoom({ length }: readonly KeyRequest[]): void {
+  if (length <= maxUsageKeys()) return;
+  const problem = {
+    path: ["requests"],
+    expected: `a list of at most ${maxUsageKeys()} requests`,
+    got: `${length}`,
+    remark: "all results must fit into the heap",
+    remedy: "read the list in parts",
+  };
+  throw invalid(problem, "INVALID_REQUEST");
+}
 
 type Read<Result> = () => Promise<Result>;
 
@@ -19,6 +40,7 @@ export function createReadAll<Result>(
   prepare: (request: KeyRequest) => Read<Result>,
 ) {
   async function readList(requests: readonly KeyRequest[], signal?: AbortSignal) {
+    requireRoom(requests);
     const results: Result[] = [];
     for (let start = 0; start < requests.length; start += BATCH_SIZE) {
       if (start > 0) await new Promise<void>((resolve) => scheduler.afterTick(resolve));

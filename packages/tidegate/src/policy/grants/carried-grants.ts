@@ -11,6 +11,9 @@ import { type GrantEntry, toEntry } from "./granted-window.ts";
 /** Applications keep their grants, so each earlier version must stay readable. See docs/design/formats.md. */
 export const GRANT_VERSION = 1;
 
+/** Each request validates all its grants, without a pause. */
+export const MAX_CARRIED_GRANTS = 10_000;
+
 const REMEDY =
   "save the whole result of limiter.prepareGrant(), and parse it if you save it as text";
 
@@ -33,6 +36,16 @@ export function readCarriedGrants(
       expected: "a list of grants",
       got: show(grants),
       remedy: REMEDY,
+    };
+    throw invalid(problem, "INVALID_REQUEST");
+  }
+
+  if (grants.length > MAX_CARRIED_GRANTS) {
+    const problem = {
+      path: ["grants"],
+      expected: `a list of at most ${MAX_CARRIED_GRANTS} grants`,
+      got: `${grants.length}`,
+      remedy: "pass only the grants of this key, and leave out those whose periodEnd has passed",
     };
     throw invalid(problem, "INVALID_REQUEST");
   }
