@@ -2,7 +2,8 @@
 // only the body tells from a missing permission, and without a time. It then demands a minute's pause, and may ban a
 // client that goes on: https://docs.github.com/rest/using-the-rest-api/rate-limits-for-the-rest-api
 
-import { untilAborted } from "../../calls/abort.ts";
+import { waitAtMost } from "../../ports/timer.ts";
+import { systemTimer } from "../../runtime/system.ts";
 
 export const SECONDARY_BACKOFF_MS = 60_000;
 
@@ -21,6 +22,6 @@ export async function isSecondaryLimit(response: Response): Promise<boolean> {
   if (asksForWait && headers.get("x-ratelimit-remaining") !== "0") return true;
 
   const body = response.clone().text();
-  const message = await untilAborted(body, AbortSignal.timeout(BODY_TIMEOUT_MS)).catch(() => "");
-  return SECONDARY_MESSAGE.test(message);
+  const message = await waitAtMost(BODY_TIMEOUT_MS, systemTimer, body).catch(() => "");
+  return SECONDARY_MESSAGE.test(`${message}`);
 }

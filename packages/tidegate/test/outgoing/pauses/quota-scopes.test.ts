@@ -2,7 +2,14 @@
 // processes, and GitHub's secondary limit pauses all.
 
 import assert from "node:assert/strict";
-import { concurrency, createLimiter, type Limiter, type PolicyOptions, slidingLog } from "tidegate";
+import {
+  type Cost,
+  concurrency,
+  createLimiter,
+  type Limiter,
+  type PolicyOptions,
+  slidingLog,
+} from "tidegate";
 import { limitFetch } from "tidegate/fetch";
 import { onTestFinished, test, vi } from "vitest";
 
@@ -25,7 +32,7 @@ const discord = (bucket: string, remaining: number) => ({
 });
 
 /** `call` returns "sent", or the seconds for which the call would have had to wait. */
-function setUp(limits: PolicyOptions["limits"] = LIMITS, cost?: Record<string, number>) {
+function setUp(limits: PolicyOptions["limits"] = LIMITS, cost: Cost = 1) {
   vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2026, 9, 21) });
   const limiter = createLimiter({ policies: { api: { limits } } });
   onTestFinished(() => limiter.close());
