@@ -21,7 +21,7 @@ import { at, createClock } from "./support.ts";
 
 const POLICIES = Array.from({ length: 100 }, (_, index) => `policy-${index}`);
 const HEALTHY = { ready: true, draining: false, store: "reachable" as const, circuits: [] };
-/** The bound that docs/admin.md promises. */
+/** The bound that docs/reference/admin.md promises. */
 const MAX_BYTES_OF_WEEK = 87e6;
 /** Its multiples are spread evenly between 0 and 1, so they stand in for random numbers. */
 const GOLDEN_FRACTION = 0.618_034;
