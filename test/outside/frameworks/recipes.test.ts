@@ -182,16 +182,16 @@ for (const name of ["better-auth", "bullmq", "mcp", "socket-io", "trpc"]) {
   });
 }
 
-test("opentelemetry.md leads to its output", () =>
-  followPage("docs/opentelemetry.md", async (terminal, block) => {
-    await preparePage("docs/opentelemetry.md", terminal, block);
+test("monitoring.md leads to its output", () =>
+  followPage("docs/monitoring.md", async (terminal, block) => {
+    await preparePage("docs/monitoring.md", terminal, block);
     await terminal.start(`${NODE} metrics.ts`, "8082");
     await eventually(async () =>
       assert.equal(await terminal.run(block("curl")), block('allowed="true"')),
     );
   }));
 
-test("the dashboard and the alerts work for an application, as opentelemetry.md describes", async (t) => {
+test("the dashboard and the alerts work for an application, as monitoring.md describes", async (t) => {
   const require = createRequire(join(installation.directory, "package.json"));
   const { PrometheusExporter } = require("@opentelemetry/exporter-prometheus");
   const { MeterProvider } = require("@opentelemetry/sdk-metrics");

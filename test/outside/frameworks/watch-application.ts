@@ -67,7 +67,8 @@ type HasData = (query: string) => Promise<boolean>;
 
 /** The page has a table of the panels that stay empty for an application. Its first column lists their titles. */
 function readPanelsListedAsEmpty(): string[] {
-  const rows = read("docs/opentelemetry.md").matchAll(/^\| ([A-Z\d].*?) \|/gm);
+  const [section] = /^### Panels that stay empty$.*?^## /ms.exec(read("docs/monitoring.md"))!;
+  const rows = section.matchAll(/^\| ([A-Z\d].*?) \|/gm);
   return [...rows].flatMap(([, titles]) => titles!.split(", "));
 }
 
