@@ -2,7 +2,8 @@
 // connections under load, for their age and in a rolling restart, and compare the client's answers with the count in
 // Redis. Envoy has the configuration of docs/envoy.md.
 //
-// Each test notes its figures, which `--reporter=verbose` shows. The table in docs/api.md comes from them.
+// Each test notes its figures, which `--reporter=verbose` shows. They make up the table in
+// docs/measurements/closed-connections.md.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
