@@ -7,8 +7,8 @@ import { MAX_WAIT_MS } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import type { LimitFetchOptions } from "./options.ts";
 import { isSecondaryLimit } from "./pauses/github-limits.ts";
+import type { OrderedCall } from "./pauses/held-calls.ts";
 import { PAUSE_MESSAGE, Pauses } from "./pauses/pauses.ts";
-import type { CallTarget } from "./pauses/quota-scopes.ts";
 import { isWebStream, withBody } from "./response-body.ts";
 import { parseDurationOption, sleep } from "./time.ts";
 import { watchStream } from "./watch-stream.ts";
@@ -16,12 +16,11 @@ import { watchStream } from "./watch-stream.ts";
 /** The wait after a denial that states no time. It doubles with each further denial. */
 export const FIRST_BACKOFF_MS = 1_000;
 
-export interface FetchCall {
+export interface FetchCall extends OrderedCall {
   /** The policy and the key that stand for the API's quota. */
   readonly key: KeyRequest;
   readonly cost: CheckRequest["cost"];
   readonly signal: AbortSignal | undefined;
-  readonly target: CallTarget;
   readonly send: () => Promise<Response>;
   /** Returns the rest of the option `maxWait`, which may be Infinity. */
   readonly remainingWaitMs: () => number;
@@ -32,11 +31,6 @@ interface Attempt {
   readonly response: Response;
   /** Set if the API denied the call, and a retry can succeed. */
   readonly retryAfterMs?: number | undefined;
-}
-
-/** A pause that a call has met only when it had its turn. */
-interface LatePause {
-  readonly pauseMs: number;
 }
 
 export class FetchAttempts {
@@ -52,15 +46,27 @@ export class FetchAttempts {
   }
 
   /** Resolves as soon as the headers have arrived. The call keeps its concurrency permit until its body has too. */
-  async attempt(call: FetchCall, knownPauseMs = 0): Promise<Attempt> {
-    const { key, cost, signal } = call;
+  async attempt(call: FetchCall): Promise<Attempt> {
+    const held = this.#pauses.heldCallsOf(call.key);
+    try {
+      let result = await this.#tryTurn(call);
+      while (result === "held back") result = await this.#tryTurn(call, { isHeld: true });
+      return result;
+    } finally {
+      held.remove(call);
+    }
+  }
+
+  async #tryTurn(call: FetchCall, { isHeld = false } = {}): Promise<Attempt | "held back"> {
+    const { key, cost, target, signal } = call;
 
     // The limiter enforces most pauses. That of a scope, or one that could not be stored, must be waited out here.
-    const pauseMs = Math.max(knownPauseMs, this.#pauses.localPauseMs(key));
+    const pauseMs = this.#pauses.localPauseMs(key, target);
     if (pauseMs > call.remainingWaitMs()) {
       return notSent({ status: 429, detail: PAUSE_MESSAGE }, pauseMs);
     }
-    await sleep(this.#limiter, pauseMs, signal);
+    const pause = sleep(this.#limiter, pauseMs, signal);
+    await (pauseMs > 0 || isHeld ? this.#pauses.heldCallsOf(key).wait(call, pause) : pause);
 
     // schedule() resolves only when the body has arrived, so a response takes a shortcut to the caller.
     const headersArrived = withResolvers<Attempt>();
@@ -69,10 +75,9 @@ export class FetchAttempts {
 
     const scheduled = this.#limiter
       .schedule({ ...key, cost }, sendReserved, waitOptionsOf(call))
-      .then((result) => {
-        if (!result.allowed) return notSent(denialProblem(result), result.retryAfterMs);
-        return "pauseMs" in result.value ? this.attempt(call, result.value.pauseMs) : result.value;
-      });
+      .then((result) =>
+        result.allowed ? result.value : notSent(denialProblem(result), result.retryAfterMs),
+      );
     return Promise.race([headersArrived.promise, scheduled]);
   }
 
@@ -84,17 +89,19 @@ export class FetchAttempts {
     call: FetchCall,
     reservation: Reservation,
     onHeaders: (attempt: Attempt) => void,
-  ): Promise<Attempt | LatePause> {
+  ): Promise<Attempt | "held back"> {
     const { key, target, signal } = call;
     const mayRetry = this.#obeysPauses(key, reservation);
+    const held = this.#pauses.heldCallsOf(key);
+    const mustWait = () => this.#pauses.localPauseMs(key, target) > 0 || held.hasEarlier(call);
 
-    // After such a pause, the call queues again. It holds no units meanwhile, so that other scopes can use them.
-    const scopePauseMs = mayRetry ? await this.#pauses.findScopePauseMs(key, target) : 0;
-    const pauseMs = Math.max(scopePauseMs, this.#pauses.localPauseMs(key));
-    if (pauseMs > 0) {
+    // A pause may have begun while the call waited. It then gives its units back, so that other scopes can use them.
+    if (mayRetry && !mustWait()) await this.#pauses.readScopePauses(key, target);
+    if (mustWait()) {
       await this.#limiter.settle(reservation, 0);
-      return { pauseMs };
+      return "held back";
     }
+    held.remove(call);
 
     const sent = this.#pauses.begin(key, target);
     try {

@@ -11,6 +11,9 @@ import { nowMs, parseMaxWait, sleep } from "./time.ts";
 
 const DEFAULT_RETRIES = 2;
 
+/** Numbers the calls of all wrappers, since several may share a key. */
+let callCount = 0;
+
 /**
  * Creates a `fetch` for somebody else's API. Each call waits for its turn under a policy, and holds its permit until
  * the body has arrived or is cancelled. If the API denies a call, or its headers show that the calls in flight use up
@@ -37,6 +40,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
   const innerFetch = (options.fetch ?? fetch) as typeof fetch;
 
   return async (...given) => {
+    const sequence = ++callCount;
     const deadlineMs = nowMs() + maxWaitMs;
     const request = new RepeatableRequest(given, { mayRetry: retries > 0 });
     const { signal } = request;
@@ -51,6 +55,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       cost,
       signal,
       target: request.target,
+      sequence,
       send: () => request.sendWith(innerFetch),
       remainingWaitMs: () => Math.max(deadlineMs - nowMs(), 0),
     };

@@ -4,6 +4,7 @@
 import { setNewest } from "../../platform/collections.ts";
 import { nowMs } from "../time.ts";
 import type { ApiVerdict } from "./api-verdict.ts";
+import { HeldCalls } from "./held-calls.ts";
 import { type CallTarget, QuotaScopes } from "./quota-scopes.ts";
 import { RefillPattern } from "./refill-pattern.ts";
 import type { StatedQuota } from "./stated-quota.ts";
@@ -24,6 +25,7 @@ const DENIALS_TTL_MS = 60_000;
 
 export class KeyTraffic {
   readonly scopes = new QuotaScopes();
+  readonly held = new HeldCalls();
   readonly #unanswered = new Set<Flight>();
   readonly #refillByQuotaId = new Map<string | undefined, RefillPattern>();
   /** The latest `sentAt` among the calls that the API has served successfully. */
@@ -43,7 +45,7 @@ export class KeyTraffic {
     return [...this.#unanswered].filter(isInScope).length;
   }
 
-  /** The end of a pause that only this process keeps, because it could not be stored in the limiter. */
+  /** The end of a pause that the limiter's queue does not enforce: that of a scope, or one that `block` failed to store. */
   get pausedUntil(): number {
     return this.#pausedUntil;
   }

@@ -18,6 +18,7 @@ import { nowMs, parseDurationOption } from "../time.ts";
 import { type ApiVerdict, readVerdict } from "./api-verdict.ts";
 import { countCallsInFlight } from "./calls-in-flight.ts";
 import { SECONDARY_BACKOFF_MS } from "./github-limits.ts";
+import type { HeldCalls } from "./held-calls.ts";
 import { type Flight, KeyTraffic } from "./key-traffic.ts";
 import type { ResponseHead } from "./quota-headers.ts";
 import { type CallTarget, readNamedQuota } from "./quota-scopes.ts";
@@ -73,23 +74,27 @@ export class Pauses {
     this.#trafficByKey = getOrCreate(trafficByLimiter, options.limiter, () => new Map());
   }
 
-  /** Returns the rest of a pause that the limiter does not enforce, because `block` failed. Usually 0. */
-  localPauseMs(key: KeyRequest): number {
-    const pausedUntil = this.#trafficByKey.get(nameOf(key))?.pausedUntil ?? 0;
-    return Math.max(pausedUntil - nowMs(), 0);
+  /** Returns the rest of a pause that the limiter's queue does not enforce, as far as this process knows. Usually 0. */
+  localPauseMs(key: KeyRequest, target?: CallTarget): number {
+    const scopes = target ? this.#trafficOf(key).scopes.listKeys(key, target) : [];
+    const ends = [key, ...scopes].map(
+      (paused) => this.#trafficByKey.get(nameOf(paused))?.pausedUntil ?? 0,
+    );
+    return Math.max(Math.max(...ends) - nowMs(), 0);
   }
 
-  /** Returns the rest of the pause of a call's scope, which any process may have begun. Usually 0. */
-  async findScopePauseMs(key: KeyRequest, target: CallTarget): Promise<number> {
-    const scopes = this.#trafficOf(key).scopes.listKeys(key, target);
-    const pauses = await Promise.all(scopes.map((scope) => this.#readBlockMs(scope)));
-    return Math.max(0, ...pauses, ...scopes.map((scope) => this.localPauseMs(scope)));
+  /** Fetches the pauses of a call's scope that other processes have begun. If that fails, the call goes ahead. */
+  async readScopePauses(key: KeyRequest, target: CallTarget): Promise<void> {
+    const read = async (scope: KeyRequest) => {
+      const decision = await this.#options.limiter.peek(scope).catch(() => undefined);
+      if (decision === undefined || !isBlocked(decision)) return;
+      this.#trafficOf(scope).pauseLocally(decision.retryAfterMs ?? 0);
+    };
+    await Promise.all(this.#trafficOf(key).scopes.listKeys(key, target).map(read));
   }
 
-  /** If the limiter fails, the call goes ahead, and the API may deny it. */
-  async #readBlockMs(scope: KeyRequest): Promise<number> {
-    const decision = await this.#options.limiter.peek(scope).catch(() => undefined);
-    return decision !== undefined && isBlocked(decision) ? (decision.retryAfterMs ?? 0) : 0;
+  heldCallsOf(key: KeyRequest): HeldCalls {
+    return this.#trafficOf(key).held;
   }
 
   #trafficOf(key: KeyRequest): KeyTraffic {
@@ -125,20 +130,20 @@ export class Pauses {
 
     // The three sources from the top of this file. Each gives 0 if it sees no need for a pause. Retry-After takes
     // precedence over a reset, as the IETF draft says.
+    // The secondary limit of GitHub is no sign that a quota is used up, unless the headers say so.
+    const countInFlight = () =>
+      isSecondaryLimit ? 0 : this.#countInFlight(call, quotas, response);
     const askedMs =
       verdict.waitMs ||
-      this.#msUntilRoom(
-        traffic,
-        quotas,
-        verdict,
-        await this.#countInFlight(call, quotas, response),
-      ) ||
+      this.#msUntilRoom(traffic, quotas, verdict, await countInFlight()) ||
       this.#backoffMs(flight, verdict, isSecondaryLimit ? SECONDARY_BACKOFF_MS : firstBackoffMs);
 
     traffic.rememberDenialsAfterPause(Math.min(askedMs, this.#maxPauseMs));
-    if (askedMs > 0) {
-      const pausedKeys = target && verdict.isScoped ? traffic.scopes.listKeys(key, target) : [key];
-      await Promise.all(pausedKeys.map((paused) => this.#pause(paused, Math.ceil(askedMs))));
+    if (askedMs > 0 && target && verdict.isScoped) {
+      const scopes = traffic.scopes.listKeys(key, target);
+      await Promise.all(scopes.map((scope) => this.#pauseScope(scope, Math.ceil(askedMs))));
+    } else if (askedMs > 0) {
+      await this.#pause(key, Math.ceil(askedMs));
     }
 
     // If `maxPause` has shortened the pause, a retry would come too early.
@@ -192,6 +197,12 @@ export class Pauses {
     // The estimate may end a little after the reset. That margin alone must not exceed maxPause, and cause a warning.
     const maxMs = Math.max(resetAfterMs, this.#maxPauseMs);
     return Math.min(traffic.estimateRefillMs(quota, missingUnits), maxMs);
+  }
+
+  /** This process remembers the pause, so that the scope's new calls stay out of the limiter's queue. */
+  async #pauseScope(scope: KeyRequest, askedMs: number): Promise<void> {
+    await this.#pause(scope, askedMs);
+    this.#trafficOf(scope).pauseLocally(Math.min(askedMs, this.#maxPauseMs));
   }
 
   /** Blocks the key, for at most `maxPause`. A block only ever grows, so no response can undo the pause of another. */

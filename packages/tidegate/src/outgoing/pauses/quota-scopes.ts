@@ -44,8 +44,7 @@ export class QuotaScopes {
   listKeys({ policy, key }: KeyRequest, target: CallTarget): KeyRequest[] {
     if (this.#api === "has one quota") return [];
 
-    const { route, topResource } = readTarget(target);
-    const scopes = [this.find(target), hash(route + topResource)];
+    const scopes = [this.find(target), nameRoute(target)];
     return scopes.map((scope) => ({ policy, key: `${key}#${scope}` }));
   }
 
@@ -68,6 +67,12 @@ export class QuotaScopes {
     const isObvious = "resource" in quota && quota.resource === likelyResource;
     if (!isObvious) setNewest(this.#quotaByRoute, route, quota, MAX_KNOWN_ROUTES);
   }
+}
+
+/** Returns one name for all calls that are certain to share their quota. */
+export function nameRoute(target: CallTarget): string {
+  const { route, topResource } = readTarget(target);
+  return hash(route + topResource);
 }
 
 export function readNamedQuota(headers: Headers): NamedQuota | undefined {

@@ -48,7 +48,15 @@ export interface CommitContext {
 /** The result of running the batch on one entry. It has no `write` if the calls have changed nothing. */
 interface Plan {
   readonly results: readonly RowResult[];
-  readonly write?: { readonly value: string; readonly ttlSeconds: number; readonly stamp: string };
+  readonly write?: Write;
+}
+
+interface Write {
+  readonly value: string;
+  readonly ttlSeconds: number;
+  readonly stamp: string;
+  /** The records that it drops. See own-records.ts. */
+  readonly ended: readonly RowChange[];
 }
 
 /** A value, with the moved records that the batch needs. */
@@ -136,7 +144,10 @@ export class KeyCommit {
       const refused = this.#refused;
       this.#refused = undefined;
       if (refused !== undefined) {
-        if (decodeValue(entry?.value).stamps.includes(refused.write.stamp)) return refused.results;
+        if (decodeValue(entry?.value).stamps.includes(refused.write.stamp)) {
+          this.#context.ownRecords.remember(refused.write.ended);
+          return refused.results;
+        }
         this.#unconfirmed = [];
 
         if (entry?.value === refused.expected?.value) contention.recordUnexplainedRefusal();
@@ -175,6 +186,7 @@ export class KeyCommit {
       return false;
     }
 
+    this.#context.ownRecords.remember(plan.write.ended);
     contention.recordWrite();
     guesses.recordWrite(key, written, startedAt);
     return true;
@@ -253,12 +265,17 @@ export class KeyCommit {
 
     const { stored } = snapshot;
     const { rows, movedUntil } = this.#applyChanges(snapshot, changes, now);
-    this.#context.ownRecords.update(rows, { stored, calls: batch.calls, changes, now });
+    const ended = this.#context.ownRecords.update(rows, {
+      stored,
+      calls: batch.calls,
+      changes,
+      now,
+    });
 
     const { stamp, stamps } = this.#context.stamps.add(stored.stamps);
     const revision = Math.max(stored.revision + 1, now);
     const next = { rows, movedUntil, at: now, revision, stamps };
-    return { results, write: { ...encodeValue(next), stamp } };
+    return { results, write: { ...encodeValue(next), stamp, ended } };
   }
 
   /** Returns the rows of the next value. Expired rows and copied records are left out. */

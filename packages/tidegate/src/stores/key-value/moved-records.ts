@@ -44,8 +44,11 @@ export class MovedRecords {
 
     const records = await Promise.all(
       missing.map(async (name) => {
-        const entry = hasMovedRecords ? await this.#database.get(toDatabaseKey(name)) : undefined;
-        return decodeValue(entry?.value).rows.get(name) ?? this.#own.findEnded(name);
+        const ended = this.#own.findEnded(name);
+        if (ended !== undefined || !hasMovedRecords) return ended;
+
+        const entry = await this.#database.get(toDatabaseKey(name));
+        return decodeValue(entry?.value).rows.get(name);
       }),
     );
     return records.filter((row) => row !== undefined).filter((row) => isLive(row, now));

@@ -9,12 +9,14 @@
 //              └─ another process ends it, or it lacks time or room ──► it loses its mark, and is like any record
 //
 // A record with a mark is never copied, and a mark never returns. So a record in memory has no copy that could come to
-// light and be settled again. A mark is a row of the value, which older versions keep without reading it.
+// light and be settled again. Tidegate 0.1 keeps the marks, which are rows of the value, but copies their records all
+// the same. So its write voids all marks.
 
 import { SECOND_US } from "../../platform/time-units.ts";
 import { isRecordRow, listRows, type RowCall, type RowChange } from "../rows/row-calls.ts";
 import { decodePage } from "../rows/row-format.ts";
 import { isLive, measureRows, type StoredValue } from "./stored-value.ts";
+import { respectsMarks } from "./write-stamps.ts";
 
 /** About five records. A quiet key keeps them in its value, and so needs no further calls. */
 export const KEPT_RECORD_BYTES = 2_000;
@@ -51,52 +53,48 @@ export class OwnRecords {
     this.#maxBytesWithMarks = maxValueBytes - Math.max(maxValueBytes / 3, MIN_SPARE_BYTES);
   }
 
-  /** The write that ended it may have failed, so use it only if the database has no record under the name. */
   findEnded(name: string): RowChange | undefined {
     return this.#ended.get(name);
   }
 
-  /** Updates the marks in the rows of the next value, and takes out the records that have ended. */
-  update(rows: Rows, { stored, calls, changes, now }: BatchEffect): void {
+  /** Updates the marks in the rows of the next value. Takes out the records that have ended, and returns them. */
+  update(rows: Rows, { stored, calls, changes, now }: BatchEffect): RowChange[] {
+    if (!respectsMarks(stored.stamps)) removeMarks(rows);
+
     const generated = listGeneratedRecords(calls);
     const expires = Math.ceil(now / SECOND_US) + MARK_SECONDS;
-
+    const ended: RowChange[] = [];
     for (const { name } of changes) {
       const record = rows.get(name);
       const mark = MARK_PREFIX + name;
       const isNew = generated.has(name) && !stored.rows.has(name);
-      if (record === undefined || !(isNew || stored.rows.has(mark))) continue;
+      if (record === undefined || !(isNew || rows.has(mark))) continue;
 
       if (readStatus(record) === "allowed") {
         if (isNew) rows.set(mark, { name: mark, text: this.#writer, expires });
-      } else {
-        rows.delete(mark);
-        const isOwn = stored.rows.has(name) && stored.rows.get(mark)?.text === this.#writer;
-        if (isOwn) this.#end(record, rows, now);
+        continue;
       }
+
+      const isOwn = rows.get(mark)?.text === this.#writer;
+      rows.delete(mark);
+      const isBusyKey = measureRows(listUnmarkedRecords(rows, now)) > KEPT_RECORD_BYTES;
+      if (isOwn && isBusyKey && rows.delete(name)) ended.push(record);
     }
+
     this.#makeRoom(rows, now);
+    return ended;
   }
 
-  #end(record: RowChange, rows: Rows, now: number): void {
-    const isQuietKey = measureRows(listUnmarkedRecords(rows, now)) <= KEPT_RECORD_BYTES;
-    if (isQuietKey) return;
+  /** Call it with the result of update(), once the database has the value. */
+  remember(ended: readonly RowChange[]): void {
+    for (const record of ended) this.#ended.set(record.name, record);
+    this.#endedBytes += measureRows(ended);
 
-    rows.delete(record.name);
-    this.#forget(record.name);
-    this.#ended.set(record.name, record);
-    this.#endedBytes += measureRows([record]);
-
-    for (const name of this.#ended.keys()) {
+    for (const record of this.#ended.values()) {
       if (this.#endedBytes <= MAX_MEMORY_BYTES) break;
-      this.#forget(name);
+      this.#ended.delete(record.name);
+      this.#endedBytes -= measureRows([record]);
     }
-  }
-
-  #forget(name: string): void {
-    const record = this.#ended.get(name);
-    if (record !== undefined) this.#endedBytes -= measureRows([record]);
-    this.#ended.delete(name);
   }
 
   /** The newest marks go first, because the oldest reservations are about to end. */
@@ -128,6 +126,12 @@ export function omitOwnDenials(
 /** Whether a call is the first to use an id, because this limiter has just generated it. */
 export function hasGeneratedId(call: RowCall): boolean {
   return call.kind === "take" && call.freshPermit === true;
+}
+
+function removeMarks(rows: Rows): void {
+  for (const name of rows.keys()) {
+    if (name.startsWith(MARK_PREFIX)) rows.delete(name);
+  }
 }
 
 function listGeneratedRecords(calls: readonly RowCall[]): Set<string> {

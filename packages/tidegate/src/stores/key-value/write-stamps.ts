@@ -10,9 +10,17 @@ const MAX_WRITERS = 32;
 /** The length of both parts: 35 random bits each. */
 const PART_LENGTH = 7;
 
+/** The writers of Tidegate 0.1 lack it. */
+const WRITER_PREFIX = "M";
+
+/** Whether the last writer of a value has respected the marks of own-records.ts. */
+export function respectsMarks([lastStamp]: readonly string[]): boolean {
+  return lastStamp === undefined || lastStamp.startsWith(WRITER_PREFIX);
+}
+
 export class WriteStamps {
   /** The id of this writer. */
-  readonly writer = createPart();
+  readonly writer = WRITER_PREFIX + createPart();
 
   /** Returns a new stamp, and the list for the new value. */
   add(earlier: readonly string[]): { stamp: string; stamps: string[] } {

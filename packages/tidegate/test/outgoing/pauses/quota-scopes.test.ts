@@ -11,6 +11,7 @@ import {
   slidingLog,
 } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
+import { eventually } from "tidegate-test-support/eventually";
 import { onTestFinished, test, vi } from "vitest";
 
 const KEY = { policy: "api", key: "us" } as const;
@@ -165,4 +166,47 @@ test("a call waits for its quota, while others pass it", async () => {
   await Promise.all([post(1), post(1), post(2)]);
 
   assert.deepEqual(paths, ["/channels/1", "/channels/2", "/channels/1"]);
+});
+
+test("the calls of a route keep their order through several pauses", async () => {
+  const limits = [concurrency({ limit: 1, ttl: "1m" })];
+  const limiter = createLimiter({ policies: { api: { limits } } });
+  onTestFinished(() => limiter.close());
+  const bodies: string[] = [];
+  const fetch = async (_url: string, { body }: { body: string }) => {
+    const remaining = (5 - (bodies.push(body) % 5)) % 5;
+    return reply(200, { ...discord("posts", remaining), "X-RateLimit-Reset-After": "0.003" });
+  };
+
+  const limited = limitFetch({ limiter, ...KEY, fetch });
+  const messages = Array.from({ length: 60 }, (_, index) => `${index}`);
+  const post = async (body: string) =>
+    (await limited("https://api.example.com/channels/1", { method: "POST", body })).text();
+  await Promise.all(messages.map(post));
+
+  assert.deepEqual(bodies, messages);
+});
+
+test("the calls of a paused quota take no turn", async () => {
+  const { limiter, call } = setUp();
+  await call(GITHUB_ROUTES.graphql, reply(200, github("graphql", 0)));
+  const schedule = vi.spyOn(limiter, "schedule");
+
+  assert.equal(await call(GITHUB_ROUTES.graphql), 1_800);
+  assert.equal(schedule.mock.calls.length, 0);
+});
+
+test("the secondary limit pauses for a minute, however many calls are in flight", async () => {
+  const { limiter, call } = setUp();
+  const hanging = Promise.withResolvers<Response>();
+  const fetch = vi.fn(() => hanging.promise);
+  const limited = limitFetch({ limiter, ...KEY, fetch });
+  const inFlight = Array.from({ length: 10 }, () => limited("https://api.example.com/user"));
+  await eventually(() => assert.equal(fetch.mock.calls.length, 10));
+
+  await call(GITHUB_ROUTES.core, reply(403, github("core", 5), SECONDARY));
+  assert.equal(await call(GITHUB_ROUTES.graphql), 60);
+
+  hanging.resolve(new Response(null, { status: 204 }));
+  await Promise.all(inFlight);
 });
