@@ -37,7 +37,7 @@ test("an unknown change runs the fixed set", () => {
 
 const TESTS_BY_CHANGED_PATH = {
   "packages/tidegate/src/outgoing/limit-fetch.ts": ["models/charges", "models/gateway"],
-  "docs/start/service.md": ["clients/languages", "project/install", "project/site"],
+  "docs/start/service.md": ["clients/languages", "project/site"],
   // A changed test adds itself, and a changed helper adds the tests of its folder.
   "test/outside/hosts/go.test.ts": ["hosts/go"],
   "test/outside/hosts/compare.ts": ["hosts/go", "hosts/javascript", "hosts/python"],

@@ -24,6 +24,10 @@ const COLUMNS = [
 const MAX_BATCH_KEYS = 1_000;
 const MAX_BATCH_LENGTH = 150_000;
 
+const NO_TOTALS =
+  "warning: no key has a total in the previous period. If keepPrevious was set after that period had ended, its " +
+  "totals are lost, and these zeros are wrong\n";
+
 export async function usage(client: AdminClient, policy: string): Promise<string> {
   const { keys: file, previous, json } = client.options;
   const keys =
@@ -42,6 +46,9 @@ export async function usage(client: AdminClient, policy: string): Promise<string
       reportProgress(`reading ${formatNumber(keys.length)} keys`, done / keys.length);
     }
   });
+
+  // A total that was not kept cannot be told from one of 0.
+  if (previous && rows.every(({ used }) => !used)) client.context.stderr.write(NO_TOTALS);
 
   if (json) return `${printable(JSON.stringify({ policy, rows }))}\n`;
   return writeCsvLine(COLUMNS) + rows.map(writeRow).join("");

@@ -1,7 +1,7 @@
 // The routes behind `tidegate usage`: the keys of a policy that have overrides, and the usage of a list of keys.
 // People bill from these numbers, so a call fails unless it can read the whole count of every key.
 
-import { isAddressRange, show } from "tidegate/internal/options";
+import { isPattern, show } from "tidegate/internal/options";
 import { readUsageWithPrevious } from "tidegate/internal/service";
 import type { LivePolicy } from "tidegate-control";
 import { inSlices, nextTick, type Steps } from "tidegate-control/base";
@@ -18,6 +18,8 @@ import { getStatus } from "./status-route.ts";
 /** The keys that are read at once. Checks run between two batches. */
 const BATCH_SIZE = 100;
 
+type Reading = Awaited<ReturnType<typeof readUsageWithPrevious>>;
+
 export function listKeys(call: AdminCall): Promise<KeyList> {
   const policy = findPolicy(call, call.pathParameter);
   return inSlices(collectKeys(policy, sharedNowMs(call)), call.node.timers);
@@ -27,9 +29,7 @@ function* collectKeys(policy: LivePolicy, nowMs: number): Steps<KeyList> {
   const keys: string[] = [];
   let patterns = 0;
   for (const { key } of overridesAt(policy, nowMs)) {
-    // A single IP address is a range too, but it is also the key of that client.
-    const isPattern = key.includes("*") || (key.includes("/") && isAddressRange(key));
-    if (isPattern) patterns += 1;
+    if (isPattern(key)) patterns += 1;
     else keys.push(key);
     yield;
   }
@@ -53,9 +53,11 @@ export async function readUsage(call: AdminCall): Promise<UsageReport> {
       const requests = batch.map((key) => ({ policy: policy.name, key }));
       await plainKeys.prepare(requests);
 
-      const read = requests.map(async (request) =>
-        toRows(request.key, await readUsageWithPrevious(limiter, request), { previous }),
-      );
+      const read = requests.map(async (request) => {
+        const choice = previous ? findChoiceBelowUnlimited(call, policy, request.key) : {};
+        const reading = await readUsageWithPrevious(limiter, { ...request, ...choice });
+        return previous ? toPreviousRows(call, request, reading) : toRows(request.key, reading);
+      });
       rows.push(...(await Promise.all(read)).flat());
       await nextTick(timers);
     }
@@ -82,24 +84,35 @@ async function whyUsageIsUnknown(
   return isAlone ? undefined : "each node has only its own part of the counts (coordination local)";
 }
 
-function toRows(
-  key: string,
-  reading: Awaited<ReturnType<typeof readUsageWithPrevious>>,
-  { previous }: { previous: boolean },
-): UsageRow[] {
-  const { plan, limits } = reading.usage;
+/** A key that is unlimited for a while has its earlier totals under the plan or limits that return afterwards. */
+function findChoiceBelowUnlimited(call: AdminCall, { overrides }: LivePolicy, key: string) {
+  const found = overrides.find(key, 1_000 * sharedNowMs(call));
+  const below = found?.options.unlimited ? found.next?.options : undefined;
+  return below?.limits ? { limits: below.limits } : { plan: below?.plan };
+}
+
+function toRows(key: string, { usage: { plan, limits } }: Reading): UsageRow[] {
   if (limits.length === 0) return [{ key, unlimited: true }];
 
-  if (!previous) {
-    return limits.map(({ name, unit, used, limit, granted = 0, periodStart, periodEnd }) => {
-      return { key, plan, name, unit, used, limit, granted, periodStart, periodEnd };
-    });
-  }
-  if (reading.previous.length > 0) return reading.previous.map((row) => ({ key, plan, ...row }));
+  return limits.map(({ name, unit, used, limit, granted = 0, periodStart, periodEnd }) => {
+    return { key, plan, name, unit, used, limit, granted, periodStart, periodEnd };
+  });
+}
 
+function toPreviousRows(
+  { node }: AdminCall,
+  { policy, key }: { policy: string; key: string },
+  { usage: { plan, limits }, previous }: Reading,
+): UsageRow[] {
+  const isUnlimited = limits.length === 0;
+  if (isUnlimited && previous.every(({ used }) => used === 0)) return [{ key, unlimited: true }];
+  if (previous.length > 0) return previous.map((row) => ({ key, plan, ...row }));
+
+  // The key may be a credential, and the message may reach a log.
+  const shown = show(node.control.policies.hashKey(policy, key));
   const ofPlan = plan === undefined ? "" : ` (plan ${plan})`;
   const detail =
-    `No limit of the key ${show(key)}${ofPlan} keeps the total of its previous period. Set keepPrevious: true on ` +
+    `No limit of the key ${shown}${ofPlan} keeps the total of its previous period. Set keepPrevious: true on ` +
     "its calendar window; the first total is there when the present period ends.";
   throw new ProblemError("conflict", detail, "previous");
 }

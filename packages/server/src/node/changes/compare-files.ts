@@ -6,7 +6,14 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
-import { canonicalKey, describeLimit, formatNumber, isPlanOnly } from "tidegate/internal/options";
+import {
+  canonicalKey,
+  describeLimit,
+  formatNumber,
+  isPattern,
+  isPlanOnly,
+  KeyPatterns,
+} from "tidegate/internal/options";
 import {
   type Change,
   type ChangeLog,
@@ -77,16 +84,23 @@ export function* compareFiles(
   nowMs: number,
 ): Steps<PolicyDifference | undefined> {
   const keys = { gainPlan: 0, losePlan: 0, changePlan: 0, keepRunTimePlan: 0, changeOverride: 0 };
-  const readBefore = createKeyReader(before, runTime, nowMs);
-  const readAfter = createKeyReader(after, runTime, nowMs);
+  const readBefore = yield* createKeyReader(before, runTime, nowMs);
+  const readAfter = yield* createKeyReader(after, runTime, nowMs);
+  let patterns = 0;
 
   for (const key of listKeys({ before, after }, runTime)) {
     const kind = classifyKey(readBefore(key), readAfter(key));
     if (kind !== undefined) keys[kind] += 1;
+    if (kind !== undefined && isPattern(key)) patterns += 1;
     yield;
   }
 
   const definition = compareDefinitions(before?.definition, after?.definition);
+  if (patterns > 0) {
+    definition.unshift(
+      `patterns or IP ranges among these, each for many keys: ${formatNumber(patterns)}`,
+    );
+  }
   const isEqual = definition.length === 0 && Object.values(keys).every((count) => count === 0);
   return isEqual ? undefined : { definition, keys };
 }
@@ -135,16 +149,27 @@ function* listKeys({ before, after }: Versions, runTime: RunTimeState): Generato
 interface KeyState {
   /** The plan in force. */
   readonly plan: string | undefined;
-  /** Its override in the file, unless that has ended. */
+  /** The override in the file that applies to it: its own, or that of a pattern. */
   readonly written: OverrideOptions | undefined;
 }
 
-function createKeyReader(file: FilePolicy | undefined, runTime: RunTimeState, nowMs: number) {
+function* createKeyReader(
+  file: FilePolicy | undefined,
+  runTime: RunTimeState,
+  nowMs: number,
+): Steps<(key: string) => KeyState> {
   const { plans = {} } = policyAfterChange(runTime.edit, file?.definition) ?? {};
+  const isInForce = (override: OverrideOptions) => untilOf(override) > nowMs;
 
-  return (key: string): KeyState => {
-    const override = file?.overrides.get(key);
-    const written = override !== undefined && untilOf(override) > nowMs ? override : undefined;
+  const patterns = new KeyPatterns<OverrideOptions>();
+  for (const override of file?.overrides.values() ?? []) {
+    if (isPattern(override.key) && isInForce(override)) patterns.set(override.key, override);
+    yield;
+  }
+
+  return (key) => {
+    const own = file?.overrides.get(key);
+    const written = own !== undefined && isInForce(own) ? own : patterns.find(key);
     const assigned = runTime.plans.get(key);
     const isAssignable = assigned !== undefined && Object.hasOwn(plans, assigned);
     return { plan: isAssignable ? assigned : written?.plan, written };

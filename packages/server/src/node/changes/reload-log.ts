@@ -43,6 +43,8 @@ const RETRY_EVERY_MS = 1_000;
 const CLOSE_TIMEOUT_MS = 1_000;
 /** An entry that is stored later than this states the time of its reload. */
 const LATE_MS = 5_000;
+/** The nodes of a deployment get a new file within this time. */
+const ROLLOUT_MS = 600_000;
 
 /** A reload that this node has applied. */
 export interface Reload {
@@ -180,10 +182,18 @@ export class ReloadLog {
     const firstMs = toMs(log.nextTime(this.#parts.sharedClock.nowMs()));
     const added: Change[] = [];
     for (const draft of drafts) {
+      // An old entry that a later reload has replaced, such as a canary's that was rolled back, is another event.
+      const lastAt = reloads.findLast(({ policy }) => policy === draft.policy)?.at;
+      const isCurrent = (at: string) =>
+        at === lastAt || toMs(draft.reloadedAt) - toMs(at) < ROLLOUT_MS;
+
       const sinceMs = claims.get(draft.policy) ?? this.#startMs;
       let entry = reloads.find(
         ({ policy, transition, at }) =>
-          policy === draft.policy && transition === draft.transition && toMs(at) > sinceMs,
+          policy === draft.policy &&
+          transition === draft.transition &&
+          toMs(at) > sinceMs &&
+          isCurrent(at),
       );
       if (entry === undefined) {
         const revision = log.revision + added.length + 1;

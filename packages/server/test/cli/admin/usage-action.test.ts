@@ -131,6 +131,25 @@ test("--previous has the total and the dates of each key's own previous period, 
   });
 });
 
+test("--previous has the total of a key that is unlimited today, and warns if there is no total at all", async (t) => {
+  const node = await startInJanuary(t, {
+    ...api,
+    limits: [tokenBucket({ capacity: 9, refill: "1/d" })],
+  });
+  await node.check("ada", 700);
+  assert.match(
+    (await runUsage(node.service, "api --previous", "ada")).stderr,
+    /no key has a total/,
+  );
+
+  node.clock.advanceMs(12 * DAY_MS);
+  await node.override({ key: "ada", unlimited: true, until: "2041-01-01T00:00:00Z" });
+
+  const { stdout, stderr } = await runUsage(node.service, "api --previous", "ada\nstaff");
+  assert.equal(stdout, `${HEADER}\nada,pro,month,,700,,,${JANUARY}\nstaff,,,,,unlimited,,,\n`);
+  assert.equal(stderr, "");
+});
+
 test("--previous fails if no limit keeps that total", async (t) => {
   const { service } = await startInJanuary(t, { limits: [month(100, { keepPrevious: false })] });
   const outcome = await runUsage(service, "api --previous", "ada");

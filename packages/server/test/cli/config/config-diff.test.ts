@@ -70,6 +70,21 @@ test("it exits 1, and shows the limits and the numbers of keys", async (t) => {
   assert.deepEqual(await node.changes(), [], "it changes nothing");
 });
 
+test("a key without a row has the plan of its pattern", async (t) => {
+  const withRows = (...overrides: object[]) => ({ ...api, overrides });
+  const [pattern, row] = onPlan("pro", "org:*", "org:1");
+  const node = await setUp(t, { policies: { api: withRows(pattern!, row!) } });
+
+  assert.equal((await node.diff({ policies: { api: withRows(pattern!) } })).code, 0);
+  const moved = withRows(pattern!, row!, ...onPlan("team", "org:2"));
+  assert.deepEqual(await node.countsFor(moved), { ...NO_KEYS, changePlan: 1 });
+  const { stdout } = await node.diff({ policies: { api: withRows(row!) } });
+  assert.match(
+    stdout,
+    /1 key loses its plan\n +patterns or IP ranges among these, each for many keys: 1\n/,
+  );
+});
+
 test("a plan from run time outlasts its row, but not the plan itself; a reload has the same counts", async (t) => {
   const node = await setUp(t);
   await node.override({ key: "a", plan: "pro" });

@@ -44,7 +44,7 @@ export type PreviousPeriod = Pick<
 >;
 
 /**
- * Like `usage` for one key, for the service. It adds the dates of each `previous` total.
+ * Like `usage` for one key, for the service. It adds each `previous` total with its dates, even if the key is unlimited.
  * @throws TidegateError as `usage`.
  */
 export async function readUsageWithPrevious(
@@ -57,7 +57,11 @@ export async function readUsageWithPrevious(
 
   const usage = toKeyUsage(reading);
   const { limits } = reading.list.firstRequest.target;
-  return { usage, previous: usage.limits.flatMap((limit) => findPrevious(limit, limits) ?? []) };
+  const counted = inOrderOf(
+    limits,
+    reading.counters.flatMap((counter) => counter.limits),
+  );
+  return { usage, previous: counted.flatMap((limit) => findPrevious(limit, limits) ?? []) };
 }
 
 function findPrevious(

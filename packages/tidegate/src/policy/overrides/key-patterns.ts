@@ -56,6 +56,11 @@ export class KeyPatterns<Entry> {
   }
 }
 
+/** Whether an override's key stands for many keys. A single IP address is a range too, but also the key of a client. */
+export function isPattern(key: string): boolean {
+  return key.includes("*") || (key.includes("/") && isAddressRange(key));
+}
+
 /** @throws TidegateError INVALID_OPTION naming `field`, if it is not a key, an IP range or a pattern. */
 export function validatePattern(field: FieldName, pattern: unknown): void {
   if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_PATTERN_LENGTH) {
