@@ -1,6 +1,7 @@
 // "tidegate/hono": a middleware for Hono, on any runtime.
 
 import type { Context, MiddlewareHandler, Next } from "hono";
+import type { StatusCode } from "hono/utils/http-status";
 import type { Decision } from "../decisions/decision.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import type { Framework } from "./core/framework.ts";
@@ -13,10 +14,11 @@ import {
   toLongForm,
   withOwnLimiter,
 } from "./core/options/short-form.ts";
+import { denialAnswer } from "./core/response/denial-page.ts";
 import { headersOf } from "./core/visit.ts";
 import { webKey } from "./core/web/web-client.ts";
 import { CLIENT_GONE, WebExchange, type WebOutcome } from "./core/web/web-exchange.ts";
-import { denialResponse, fingerprintOf, WEB, withHeaders } from "./core/web/web-framework.ts";
+import { fingerprintOf, WEB, withHeaders } from "./core/web/web-framework.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
@@ -71,7 +73,10 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     if (ip !== undefined) ipFunctions.set(c, () => ip(c));
 
     // The exchange ends when the response has been sent, which releases a concurrency permit.
-    const exchange = new WebExchange(c.req.raw, () => findWorkerContext(c));
+    const exchange = new WebExchange(c.req.raw, {
+      server: c.env,
+      findContext: () => findWorkerContext(c),
+    });
     try {
       const result = await guard.decide(c, exchange);
       if (result === "proceed") {
@@ -115,9 +120,9 @@ function setDenial(c: Context, decision: Decision, custom: Awaited<ReturnType<Mi
 }
 
 function createDenial(c: Context, decision: Decision): Response {
-  const denial = denialResponse(c.req.raw, decision);
+  const { status, headers, body } = denialAnswer(decision, c.req.header("accept") ?? null);
   // newResponse() keeps the headers of earlier middlewares.
-  return c.newResponse(denial.body, denial);
+  return c.newResponse(body, status as StatusCode, { ...headers });
 }
 
 /** Releases the request's permit, and leaves our headers for the response that app.onError will create. */

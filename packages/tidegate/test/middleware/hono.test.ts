@@ -2,11 +2,14 @@
 // has. Of the policies of createSetup(), "api" is a bucket of 3 units, and "exports" has 2 permits.
 
 import assert from "node:assert/strict";
-import { getRequestListener } from "@hono/node-server";
+import { once } from "node:events";
+import { getRequestListener, type HttpBindings } from "@hono/node-server";
+import { RESPONSE_ALREADY_SENT } from "@hono/node-server/utils/response";
 import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { streamText } from "hono/streaming";
 import { type RateLimitOptions, rateLimit } from "tidegate/hono";
+import { eventually } from "tidegate-test-support/eventually";
 import { describe, it } from "vitest";
 import { errorBody, listen, responseHeadersFor, seenInWeb, translator } from "./adapter.ts";
 import { createSetup, proxyOptionsOf } from "./contract-setup.ts";
@@ -77,6 +80,41 @@ describe("rateLimit on Hono", () => {
 
     assert.deepEqual(await read("/text"), { body: "tide", contentLength: "4" });
     assert.deepEqual(await read("/stream"), { body: "tide", contentLength: null });
+  });
+
+  it("reports the status of a handler that has written to Node's response itself", async (t) => {
+    const outcomes: unknown[] = [];
+    const refundWhen = (_c: unknown, outcome: unknown) => outcomes.push(outcome) === 0;
+    const app = new Hono<{ Bindings: HttpBindings }>()
+      .use(
+        rateLimit({ limiter: createSetup().limiter, policy: "api", key: () => "all", refundWhen }),
+      )
+      .get("/", async (c) => {
+        await once(c.env.outgoing.end("tide"), "close");
+        return RESPONSE_ALREADY_SENT;
+      });
+    const server = await listen(getRequestListener(app.fetch));
+    t.onTestFinished(() => server.close());
+
+    assert.equal(await (await fetch(server.url)).text(), "tide");
+    await eventually(() => assert.deepEqual(outcomes, [{ status: 200, sent: true }]));
+  });
+
+  it("releases the permit of an inner request that shares the bindings of Node", async (t) => {
+    const inner = new Hono()
+      .use(rateLimit({ limiter: createSetup().limiter, policy: "exports", key: () => "all" }))
+      .get("/part", (c) => c.text("x"));
+    const app = new Hono().get("/page/part", async (c) => {
+      let page = "";
+      for (let count = 0; count < 4; count += 1) {
+        page += await (await inner.request("/part", {}, c.env)).text();
+      }
+      return c.text(page);
+    });
+    const server = await listen(getRequestListener(app.fetch));
+    t.onTestFinished(() => server.close());
+
+    assert.equal(await (await fetch(`${server.url}/page/part`)).text(), "xxxx");
   });
 
   it("takes the address of a test from the third argument of app.request()", async () => {

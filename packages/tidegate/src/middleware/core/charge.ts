@@ -93,6 +93,13 @@ export function createCharge(limiter: Limiter, request: PolicyRequest): Charge {
   };
 }
 
+/** Whether a request may wait in the queue of a leaky bucket. */
+export function hasQueue({ description }: Charge): boolean {
+  return hasLeakyBucket(description);
+}
+
+const hasLeakyBucket = memoize(({ limits }: PolicyDescription) => hasTrait(limits, "delays"));
+
 // Cached for speed: descriptions are frozen, and V8 searches frozen arrays slowly.
 const hasQueueOrPermits = memoize(
   ({ limits }: PolicyDescription) => hasTrait(limits, "holdsPermits") || hasTrait(limits, "delays"),

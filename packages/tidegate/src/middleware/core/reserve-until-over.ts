@@ -9,7 +9,7 @@ import type { Limiter, Reservation } from "../../limiter.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import type { QueueHints } from "../../policy/hints.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import { type Charge, requestsOf } from "./charge.ts";
+import { type Charge, hasQueue, requestsOf } from "./charge.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HandlerState } from "./handler-state.ts";
 
@@ -30,26 +30,40 @@ export function reserveUntilOver(
   exchange: Exchange,
   { findRefunds, maxQueueMs }: ReserveOptions,
 ): Promise<Decision | "gone"> {
-  const disconnect = new AbortController();
-  const stopWatching = exchange.onceOver(() => {
-    if (exchange.abandoned()) disconnect.abort();
-  });
+  if (exchange.abandoned()) return Promise.resolve("gone");
+
+  // Only a wait in a queue is long enough to be cut short. A signal would cost as much as the rest of the reservation.
+  const disconnect = charges.some(hasQueue) ? watchDisconnect(exchange) : undefined;
+  const signal = disconnect?.signal;
 
   const decided = new Promise<Decision | "gone">((resolve, reject) => {
     // The limiter keeps a reservation alive only until this callback has finished. So the callback lets the request
     // proceed at once, and then stays pending until the response is over.
     const proceedAndHold = (reservation: Reservation, lost: AbortSignal) => {
-      resolve(exchange.abandoned() ? "gone" : reservation);
+      if (exchange.abandoned()) {
+        resolve("gone");
+        return holdsNothing(reservation) ? undefined : settle(limiter, reservation, [true]);
+      }
+      resolve(reservation);
       return settleWhenOver(limiter, reservation, { exchange, findRefunds, lost });
     };
 
     // If the callback never runs, the result is a denial, or the abort by a disconnect.
-    const { signal } = disconnect;
-    const onError = (error: unknown) => (error === signal.reason ? resolve("gone") : reject(error));
+    const onError = (error: unknown) =>
+      signal?.aborted && error === signal.reason ? resolve("gone") : reject(error);
     const options = { signal, maxQueueMs };
     scheduleSoon(limiter, requestsOf(charges), proceedAndHold, options).then(resolve, onError);
   });
-  return decided.finally(stopWatching);
+  return disconnect === undefined ? decided : decided.finally(disconnect.stop);
+}
+
+/** Returns a signal that aborts if the client disconnects before stop(). */
+function watchDisconnect(exchange: Exchange): { signal: AbortSignal; stop: () => void } {
+  const controller = new AbortController();
+  const stop = exchange.onceOver(() => {
+    if (exchange.abandoned()) controller.abort();
+  });
+  return { signal: controller.signal, stop };
 }
 
 interface Ending {
@@ -71,9 +85,7 @@ function settleWhenOver(
   const dependsOnEnd = findRefunds !== undefined || holdsPermits(reservation);
   if (!dependsOnEnd) return undefined;
 
-  // If the client has left already, no handler will start.
-  const needsHandler = holdsPermits(reservation) && !exchange.abandoned();
-  const handler = needsHandler ? exchange.watchHandler() : undefined;
+  const handler = holdsPermits(reservation) ? exchange.watchHandler() : undefined;
 
   const finish = async () => {
     // Decide now, because a handler that ends its response after the disconnect makes it look as if it was sent.

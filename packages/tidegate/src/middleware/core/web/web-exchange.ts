@@ -1,9 +1,11 @@
 // The "exchange" of a standard Request and its Response: it reports when the response has been sent or the client has
 // left, so that the request can leave a queue, release its concurrency permit or be refunded.
 
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { IS_WORKER } from "../../../platform/node-module.ts";
 import { systemTimer } from "../../../runtime/system.ts";
 import { ManualExchange, type RequestOutcome } from "../exchange.ts";
+import { watchExchange } from "../node-exchange.ts";
 import { type Delivery, watchBody } from "./watch-body.ts";
 
 /** How a request ended. */
@@ -23,22 +25,48 @@ interface WorkerContext {
   waitUntil?(work: Promise<void>): void;
 }
 
-/** One request with its response. It ends with the last byte of the body, or when the request's signal aborts. */
+/** @hono/node-server passes the objects of Node's server after the request. */
+interface NodeBindings {
+  readonly incoming: IncomingMessage;
+  readonly outgoing: ServerResponse;
+}
+
+/** What the runtime passes to a handler besides the request. */
+interface Runtime {
+  readonly server: unknown;
+  /** Returns the WorkerContext, if there is one. */
+  readonly findContext: () => unknown;
+}
+
+/** One request with its response. It ends with the last byte of the body, or when the client disconnects. */
 export class WebExchange extends ManualExchange<WebOutcome> implements Delivery {
   readonly #request: Request;
-  readonly #findContext: () => unknown;
+  readonly #runtime: Runtime;
+  /** Set if Node's own response reports the end. Watching the body instead would cost ten plain checks. */
+  #nodeResponse: ServerResponse | undefined;
   /** The status to report. It stays CLIENT_GONE until there is a response. */
   #status = CLIENT_GONE;
 
-  /** @param findContext returns the WorkerContext, if there is one. */
-  constructor(request: Request, findContext: () => unknown) {
+  constructor(request: Request, runtime: Runtime) {
     super();
     this.#request = request;
-    this.#findContext = findContext;
+    this.#runtime = runtime;
   }
 
   /** Call it only on demand, because servers create the signal of a request on first use. */
   listenForDisconnect(): this {
+    const bindings = findNodeBindings(this.#request, this.#runtime.server);
+    if (bindings !== undefined) {
+      const inNode = watchExchange(bindings.incoming, bindings.outgoing);
+      inNode.onceOver(() => {
+        // A handler may have written to Node's response itself. Its status comes only with endAfter().
+        const hasResponse = this.#status !== CLIENT_GONE;
+        if (hasResponse || inNode.abandoned()) this.finish({ sent: !inNode.abandoned() });
+      });
+      this.#nodeResponse = bindings.outgoing;
+      return this;
+    }
+
     const { signal } = this.#request;
     if (signal.aborted) {
       this.finish({ sent: false });
@@ -57,6 +85,10 @@ export class WebExchange extends ManualExchange<WebOutcome> implements Delivery 
   endAfter(response: Response): Response | Promise<Response> {
     if (!this.isWatched) return response;
     this.#status = response.status;
+    if (this.#nodeResponse !== undefined) {
+      if (this.#nodeResponse.writableFinished) this.finish({ sent: true });
+      return response;
+    }
 
     // The response to HEAD sends no body, and an upgrade to WebSocket cannot be cloned.
     const sendsBody = response.status >= 200 && this.#request.method !== "HEAD";
@@ -80,7 +112,20 @@ export class WebExchange extends ManualExchange<WebOutcome> implements Delivery 
 
   /** Once it has responded, a Worker cancels all pending work unless told to wait. Elsewhere, this does nothing. */
   keepWorkerAlive(start: () => Promise<void>): void {
-    const context = this.#findContext() as WorkerContext | undefined;
+    if (this.#nodeResponse !== undefined) return;
+
+    const context = this.#runtime.findContext() as WorkerContext | undefined;
     context?.waitUntil?.(start());
   }
+}
+
+/** An application may pass the bindings on to a request of its own, whose response is not that of Node. */
+function findNodeBindings({ url }: Request, server: unknown): NodeBindings | undefined {
+  const { incoming, outgoing } = (server ?? {}) as Partial<NodeBindings>;
+  if (incoming?.url === undefined || typeof outgoing?.once !== "function") return undefined;
+  // After an upgrade, Node's response never ends.
+  if (incoming.headers.upgrade !== undefined) return undefined;
+
+  const path = url.slice(url.indexOf("/", "https://".length));
+  return path === incoming.url ? { incoming, outgoing } : undefined;
 }

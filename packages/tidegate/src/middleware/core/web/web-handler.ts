@@ -56,12 +56,12 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
   return async function rateLimited(request, ...rest) {
     // Most runtimes pass their server after the request. Cloudflare Workers pass `env` and then their context.
     const server = rest[0];
-    const findWorkerContext = () => rest[1];
+    const findContext = () => rest[1];
 
     const isOutermost = !clientByRequest.has(request);
     beginRequest({ request, server, guard, ip: ip ? () => ip(request, ...rest) : undefined });
 
-    const exchange = new WebExchange(request, findWorkerContext);
+    const exchange = new WebExchange(request, { server, findContext });
     const next = () => handler(request, rest, exchange);
     try {
       const result = await guard.decide(request, exchange);
