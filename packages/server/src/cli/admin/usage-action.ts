@@ -25,6 +25,10 @@ const COLUMNS = [
 const MAX_BATCH_KEYS = 1_000;
 const MAX_BATCH_LENGTH = 150_000;
 
+const NO_TOTALS =
+  "warning: no key has a total in the previous period. If keepPrevious was set after that period had ended, its " +
+  "totals are lost, and these zeros are wrong\n";
+
 export async function usage(client: AdminClient, policy: string): Promise<string> {
   const { keys: file, previous, json } = client.options;
   const keys =
@@ -34,6 +38,7 @@ export async function usage(client: AdminClient, policy: string): Promise<string
 
   // Rows take several times the memory of their text, so each batch is written at once.
   const parts: string[] = [];
+  let hasUsage = false;
   await withProgress(client.context.stderr, async (reportProgress) => {
     let done = 0;
     let length = 0;
@@ -42,12 +47,16 @@ export async function usage(client: AdminClient, policy: string): Promise<string
       const report = await client.read<UsageReport>(path, { keys: batch, previous });
       const part = json ? writeJsonRows(report.rows) : report.rows.map(writeRow).join("");
       parts.push(part);
+      hasUsage ||= report.rows.some(({ used }) => Boolean(used));
       done += batch.length;
       length += part.length;
       requireRoomForUsage(keys.length, (length / done) * keys.length);
       reportProgress(`reading ${formatNumber(keys.length)} keys`, done / keys.length);
     }
   });
+
+  // A total that was not kept cannot be told from one of 0.
+  if (previous && !hasUsage) client.context.stderr.write(NO_TOTALS);
 
   if (json) return `{"policy":${printable(JSON.stringify(policy))},"rows":[${parts.join()}]}\n`;
   return writeCsvLine(COLUMNS) + parts.join("");
