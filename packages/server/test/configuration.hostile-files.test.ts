@@ -40,9 +40,9 @@ test("rejects files that are too large without parsing them", async () => {
 
     assert.equal(
       await problemsIn("large"),
-      "large:1:1: the file must have 268435456 bytes at most, got 268435457",
+      'the file "large" cannot be read: it has more than 256 MiB',
     );
-    assert.match(await problemsIn("a.yaml"), /overridesFile .* it has more than 268435456 bytes$/);
+    assert.match(await problemsIn("a.yaml"), /overridesFile .* it has more than 256 MiB$/);
   });
 });
 

@@ -23,8 +23,8 @@ const MIN_CHANGES_SHARE = 1 / 8;
 const BLOCKS_SHARE = 4 / 3;
 /** Keeps the last bounds apart: each node can receive what a node has accepted, and start with what it has received. */
 const MARGINS = { start: 0, receive: 2 * MIB, accept: 4 * MIB };
-/** In no heap does a service without data need less. */
-const MIN_BASE_BYTES = BASE_BYTES - MARGINS.receive;
+/** Even the fullest heap keeps room for the code, the garbage collector and the compiled overrides. */
+const FREE = { minBytes: 30 * MIB, bytes: 14 * MIB, share: 1 / 8 };
 
 /** Estimates from heap-use.ts. */
 export interface HeapUse {
@@ -47,7 +47,8 @@ export class HeapBudget {
 
   /** The most data that the heap can hold at all, beside the file in force. */
   maxBytesTo(step: keyof typeof MARGINS): number {
-    return this.heapBytes - MIN_BASE_BYTES - MARGINS[step] - this.fileBytes;
+    const freeBytes = Math.max(FREE.minBytes, FREE.bytes + FREE.share * this.heapBytes);
+    return this.heapBytes - freeBytes - MARGINS[step] - this.fileBytes;
   }
 
   /** The largest file that a running service can load, or replace. */

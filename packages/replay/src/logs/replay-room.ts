@@ -17,13 +17,18 @@ export const MAX_CALLERS = 16_000_000;
 const ROOM_PER_SIMULTANEOUS = 1_000;
 const CALLERS_SHARE = 3 / 4;
 
+/** The default of a memory store has room for a million callers, and would forget the counts of further ones. */
+export const STORE_BYTES = Math.min(Math.floor(HEAP_BYTES / 4), 2 ** 29);
+
 export class ReplayRoom {
+  readonly maxSimultaneous: number;
   readonly #heapBytes: number;
   #callers = 0;
   #callerBytes = 0;
 
   constructor(heapBytes = HEAP_BYTES) {
     this.#heapBytes = heapBytes;
+    this.maxSimultaneous = Math.floor((heapBytes - BASE_BYTES) / ROOM_PER_SIMULTANEOUS);
   }
 
   /** @throws RejectedLog */
@@ -41,7 +46,7 @@ export class ReplayRoom {
 
   /** @throws RejectedLog */
   requireForSimultaneous(requests: number): void {
-    const max = Math.floor((this.#heapBytes - BASE_BYTES) / ROOM_PER_SIMULTANEOUS);
+    const max = this.maxSimultaneous;
     if (requests <= max) return;
     throw new RejectedLog(
       `has more than ${formatNumber(max)} requests with the same time; check --time, or add memory: ${this.#advise()}`,

@@ -10,7 +10,7 @@ const BASE_BYTES = 32 * MIB;
 /** V8 has no longer strings than 512 MiB. */
 const MAX_TEXT_BYTES = 500 * MIB;
 /** A key in a set and in a list, without its text. */
-const KEY_BYTES = 100;
+export const KEY_BYTES = 100;
 
 /** How many times the heap must exceed a text. */
 const FACTORS = {

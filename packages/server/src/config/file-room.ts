@@ -25,6 +25,7 @@ export interface HeapTarget {
 export class FileRoom {
   readonly #heap: HeapBudget;
   readonly #heldBytes: number | undefined;
+  #yamlBytes = 0;
   #rowBytes = 0;
 
   constructor({ heapBytes, heldBytes }: HeapTarget = {}) {
@@ -32,14 +33,17 @@ export class FileRoom {
     this.#heldBytes = heldBytes;
   }
 
-  /** @throws Error for whyUnreadable(). */
+  /**
+   * Adds a YAML file to those of this load. Only the rules of Envoy come in several.
+   * @throws Error for whyUnreadable().
+   */
   requireForYaml(bytes: Uint8Array): void {
-    const parsedBytes = bytes.length + YAML_NODE_BYTES * countYamlNodes(bytes);
-    if (parsedBytes <= this.#heap.maxBytesTo("start")) return;
+    this.#yamlBytes += weighYaml(bytes);
+    if (this.#yamlBytes <= this.#heap.maxBytesTo("start")) return;
 
-    // The policies in such a file take about a third of the memory that it takes to parse them.
-    const advice = this.#heap.advise({ fileBytes: parsedBytes / 2 });
-    throw new Error(`it is too large to parse (an overridesFile needs less memory): ${advice}`);
+    // So large a file mostly has overrides, which take less than half of that once they are parsed.
+    const advice = this.#heap.advise({ fileBytes: this.#yamlBytes / 2 });
+    throw new Error(`it is too large to parse: ${advice}`);
   }
 
   /**
@@ -100,6 +104,11 @@ export function countLines(bytes: Uint8Array): number {
     }
   }
   return lines;
+}
+
+/** Estimates the heap that it takes to load a YAML file. */
+export function weighYaml(bytes: Uint8Array): number {
+  return bytes.length + YAML_NODE_BYTES * countYamlNodes(bytes);
 }
 
 /** Estimates the number of keys, values, lists and maps from the punctuation. */

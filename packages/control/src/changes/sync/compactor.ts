@@ -19,7 +19,7 @@ export interface CompactorOptions extends Pick<LocalLogOptions, "timers" | "shar
 }
 
 /** About 50,000 changes. */
-const HISTORY_BYTES = 2 ** 24;
+export const HISTORY_BYTES = 2 ** 24;
 /** At least half a minute. */
 const GRACE_POLLS = 30_000 / POLL_MS;
 /** To measure the history is slow, so it is repeated only after the log has grown by this fraction of the maximum. */

@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { ProblemError } from "../../base/problem.ts";
 
-const DEFAULT_MAX_BYTES = 65_536;
+export const DEFAULT_MAX_BYTES = 65_536;
 
 /**
  * Receives and parses the body.

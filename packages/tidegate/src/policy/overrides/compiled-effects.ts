@@ -9,34 +9,34 @@ import type { OverrideLimits } from "./compile-override.ts";
 const COMPILED_BYTES = 3_000;
 const HEAP_SHARE = 1 / 16;
 
-export interface Compilable {
-  readonly text: string;
+/** The part of an effect that the cache may empty. */
+export interface CompiledSlot {
   compiled: OverrideLimits | undefined;
 }
 
 export class CompiledEffects {
   readonly #capacity: number;
   /** The references are weak, so that a policy that was replaced can be freed with its effects. */
-  readonly #effects: WeakRef<Compilable>[] = [];
+  readonly #slots: WeakRef<CompiledSlot>[] = [];
   #evictions = 0;
 
   constructor(capacity: number) {
     this.#capacity = capacity;
   }
 
-  /** Registers an effect that was just compiled. If there is no room, another one loses its compiled form. */
-  add(effect: Compilable): void {
-    if (this.#effects.length < this.#capacity) {
-      this.#effects.push(new WeakRef(effect));
+  /** Registers a slot that was just filled. If there is no room, another one is emptied. */
+  add(slot: CompiledSlot): void {
+    if (this.#slots.length < this.#capacity) {
+      this.#slots.push(new WeakRef(slot));
       return;
     }
 
     // The victim is arbitrary. If it were the oldest, keys that take turns would each be evicted before their turn.
     this.#evictions += 1;
-    const index = (fnv1a(effect.text, this.#evictions) >>> 8) % this.#capacity;
-    const victim = this.#effects[index]!.deref();
-    if (victim !== undefined && victim !== effect) victim.compiled = undefined;
-    this.#effects[index] = new WeakRef(effect);
+    const index = (fnv1a(`${this.#evictions} `, 0) >>> 0) % this.#capacity;
+    const victim = this.#slots[index]!.deref();
+    if (victim !== undefined) victim.compiled = undefined;
+    this.#slots[index] = new WeakRef(slot);
   }
 }
 

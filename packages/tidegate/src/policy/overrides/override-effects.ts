@@ -6,19 +6,20 @@ import type { LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideLimits } from "./compile-override.ts";
-import { type Compilable, compiledEffects } from "./compiled-effects.ts";
+import { type CompiledSlot, compiledEffects } from "./compiled-effects.ts";
 import { effectText } from "./overrides.ts";
 
 /** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
 export type CompileOverride = (field: FieldName, override: OverrideOptions) => OverrideLimits;
 
-/** An effect with limits may lose its compiled form at any time, and then compiles it again. */
-export class SharedEffect implements Compilable {
+/** After allowEviction(), it may lose its compiled form at any time, and then compiles it again. */
+export class SharedEffect {
   /** Equal for overrides with the same plan and limits. */
   readonly text: string;
   /** The number of overrides that have it. Only OverrideEffects writes it. */
   users = 0;
-  compiled: OverrideLimits | undefined;
+  readonly #slot: CompiledSlot;
+  #isEvictable = false;
   readonly #field: FieldName;
   readonly #override: OverrideOptions;
   readonly #compile: CompileOverride;
@@ -29,7 +30,7 @@ export class SharedEffect implements Compilable {
     this.#field = field;
     this.#override = override;
     this.#compile = compile;
-    this.#compileAndKeep();
+    this.#slot = { compiled: compile(field, override) };
   }
 
   get limits(): LimitSet {
@@ -48,15 +49,21 @@ export class SharedEffect implements Compilable {
     return this.#get().limitsFor(chosen);
   }
 
-  #get(): OverrideLimits {
-    return this.compiled ?? this.#compileAndKeep();
+  allowEviction(): void {
+    // Without limits, an effect only points to its plan.
+    if (this.#isEvictable || this.#override.limits === undefined) return;
+    this.#isEvictable = true;
+    compiledEffects?.add(this.#slot);
   }
 
-  #compileAndKeep(): OverrideLimits {
+  #get(): OverrideLimits {
+    return this.#slot.compiled ?? this.#compileAgain();
+  }
+
+  #compileAgain(): OverrideLimits {
     const compiled = this.#compile(this.#field, this.#override);
-    this.compiled = compiled;
-    // Without limits, an effect only points to its plan.
-    if (this.#override.limits !== undefined) compiledEffects?.add(this);
+    this.#slot.compiled = compiled;
+    compiledEffects?.add(this.#slot);
     return compiled;
   }
 }
@@ -102,6 +109,10 @@ export class OverrideEffects {
     for (const policy of effect.limits.policies) {
       this.units.set(policy.suffix, policy);
     }
+
+    // A file is validated with a throwaway policy for each override. The cache would keep all of them alive, because
+    // a WeakRef holds its target until the running code has ended.
+    if (this.#inUse.size > 1) effect.allowEviction();
   }
 
   release(effect: SharedEffect): void {

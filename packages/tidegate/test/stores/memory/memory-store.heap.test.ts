@@ -64,3 +64,18 @@ for (const limits of [
     assert.equal(store.size, 2 + 2_000);
   });
 }
+
+test("policies with one key each take little memory outside the heap", () => {
+  const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
+  const names = Array.from({ length: 500 }, (_, index) => `p${index}`);
+  const policies = Object.fromEntries(names.map((name) => [name, { limits }]));
+  const { limiter } = createBounded(policies, { maxBytes: MB });
+  const check = (policy: string) => limiter.checkNow({ policy, key: "a" })!;
+
+  heapUsed();
+  const before = process.memoryUsage().arrayBuffers;
+  for (const name of names) check(name);
+  const grown = process.memoryUsage().arrayBuffers - before;
+  assert.ok(grown < MB / 10, `${grown} bytes, where tables of 1,024 slots take 8 MB`);
+  assert.equal(check("p0").remaining, 8);
+});

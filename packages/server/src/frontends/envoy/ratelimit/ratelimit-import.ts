@@ -11,7 +11,7 @@ import { DomainImport, ImportedPolicies } from "./domain-import.ts";
 import { ExtrasWarnings } from "./extras-warnings.ts";
 import { type RatelimitFile, type RatelimitRule, ratelimitFile } from "./ratelimit-schema.ts";
 
-const YAML_OPTIONS = {
+export const YAML_OPTIONS = {
   requiredContent: "`domain`",
   maxBytes: 8 * 2 ** 20,
   maxValues: 500_000,

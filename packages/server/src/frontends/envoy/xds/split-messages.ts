@@ -3,7 +3,7 @@
 import { PREFIX_BYTES } from "../../../net/http2/message-prefix.ts";
 
 /** Eight times the default of gRPC clients. */
-const MAX_MESSAGE_BYTES = 32 * 2 ** 20;
+export const MAX_MESSAGE_BYTES = 32 * 2 ** 20;
 
 /** Fills one buffer after another from chunks of any size: a prefix, its message, the next prefix, and so on. */
 export async function* splitMessages(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
