@@ -1,9 +1,10 @@
 // The entry point "tidegate/postgres": one limit for all processes that use a PostgreSQL.
 
 import { shareStore } from "./coordination/share-store.ts";
+import { rejectPlaceholderInUrl, validateDatabaseUrl } from "./options/database-url.ts";
 import { optionError, validateOptions } from "./options/options.ts";
 import { rejectPlaceholder } from "./options/placeholder.ts";
-import { type FieldName, invalid } from "./options/problem.ts";
+import { invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { asRecord } from "./platform/untyped.ts";
 import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
@@ -29,6 +30,13 @@ export interface PostgresStoreOptions extends SharedStoreOptions {
 
 /** PostgreSQL cuts names after 63 characters, and the name of the table's index has 8 more than its own. */
 const TABLE_NAME = /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,54}$/;
+
+const URL_FORM = {
+  example: "postgres://user:password@host/database",
+  // The URL of a Unix socket has no host. pg accepts that, but URL.canParse() does not.
+  matches: (url: string) =>
+    /^postgres(ql)?:\/\//.test(url) && URL.canParse(url.replace("@/", "@host/")),
+};
 
 const MESSAGES = {
   back: "PostgreSQL is available again: limits are enforced.",
@@ -82,7 +90,7 @@ function buildPoolConfig(options: PostgresStoreOptions): object {
     });
   }
 
-  if (config === undefined) return { connectionString: validateUrl(url) };
+  if (config === undefined) return { connectionString: validateDatabaseUrl(url, URL_FORM) };
   if (url !== undefined || typeof config !== "object" || config === null) {
     throw invalid({ path: ["config"], expected: "the options of a pg.Client, in place of url" });
   }
@@ -113,38 +121,6 @@ function rejectClient(name: string, value: unknown): void {
     wrong: "cannot be a pool or a client: the store opens its own connection",
     remedy: "pass a url; in tests with PGlite, leave out the store to count in memory",
   });
-}
-
-function validateUrl(url: unknown): string {
-  const expected = "a URL such as postgres://user:password@host/database";
-  if (typeof url !== "string" || url === "") throw optionError("url", expected, url);
-  rejectPlaceholderInUrl("url", url);
-
-  // The URL of a Unix socket has no host. pg accepts that, but URL.canParse() does not.
-  const urlWithHost = url.replace("@/", "@host/");
-  if (/^postgres(ql)?:\/\//.test(url) && URL.canParse(urlWithHost)) return url;
-
-  // The password could be anywhere in a malformed URL, so the error shows only the scheme.
-  const scheme = /^[a-z+]+:\/\//.exec(url)?.[0] ?? "";
-  throw invalid({
-    path: ["url"],
-    expected,
-    got: `"${scheme}…"`,
-    remedy: "use the direct URL of the database, and percent-encode its password",
-  });
-}
-
-/** Rejects a URL whose user, password or parameters have a variable that no program has expanded. */
-function rejectPlaceholderInUrl(field: FieldName, url: string): void {
-  const { user = "", password = "" } =
-    /\/\/(?<user>[^:]*):?(?<password>.*)@/.exec(url)?.groups ?? {};
-  const [, query = ""] = url.split("?");
-
-  // This parser decodes all of them. Unlike decodeURIComponent, it accepts a stray "%", as pg does.
-  const parameters = new URLSearchParams(`user=${user}&password=${password}&${query}`);
-  for (const value of parameters.values()) {
-    rejectPlaceholder(field, value);
-  }
 }
 
 /** Returns the name with its schema. */

@@ -64,7 +64,7 @@ export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnectio
   /** Whether it has several servers. Each gets its own circuit breaker. */
   readonly isCluster: boolean;
   /** The application's object that leads to the database, if the store's options do not say which database it is. */
-  readonly adapter?: object;
+  readonly adapter?: object | undefined;
   /** Receives the state of each key that the store answers for, before the answer is delivered. */
   readonly counts: CountFeed;
   /**

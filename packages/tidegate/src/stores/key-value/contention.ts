@@ -4,13 +4,17 @@
 
 import type { SteadyClock } from "../../ports/clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "../../runtime/system.ts";
-import { databaseError } from "./database-client.ts";
+import { databaseError } from "./database-error.ts";
 
 /** The store counts as contended for this long after a wait, plus the time of another attempt. */
 const CONTENDED_US = 100_000;
 const MAX_PAUSE_MS = 20;
 /** Some databases refuse a write now and then without a conflict, as after a deadlock. So many in a row are a fault. */
 const MAX_UNEXPLAINED_REFUSALS = 16;
+/** The pause after a throttled call. It is shorter than CONTENDED_US, so that the callers keep waiting. */
+const THROTTLED_PAUSE_MS = { min: 25, spread: 50 } as const;
+/** For this long after a throttled call, a refused write needs no other explanation. */
+const THROTTLED_US = 2_000_000;
 
 /** All instants are in microseconds on the steady clock. */
 export class Contention {
@@ -19,6 +23,7 @@ export class Contention {
   readonly #clock: SteadyClock;
   #contendedFrom = Number.NEGATIVE_INFINITY;
   #contendedUntil = Number.NEGATIVE_INFINITY;
+  #throttledUntil = Number.NEGATIVE_INFINITY;
   #unexplainedRefusals = 0;
 
   constructor(clock: SteadyClock) {
@@ -27,6 +32,10 @@ export class Contention {
 
   get isContended(): boolean {
     return this.#clock.steady() < this.#contendedUntil;
+  }
+
+  get isThrottled(): boolean {
+    return this.#clock.steady() < this.#throttledUntil;
   }
 
   /** Whether the store has been contended from this instant until now. */
@@ -52,6 +61,8 @@ export class Contention {
    * @throws TidegateError STORE_UNAVAILABLE if no write succeeds any more.
    */
   recordUnexplainedRefusal(): void {
+    if (this.isThrottled) return;
+
     this.#unexplainedRefusals += 1;
     if (this.#unexplainedRefusals < MAX_UNEXPLAINED_REFUSALS) return;
 
@@ -59,6 +70,19 @@ export class Contention {
       "compareAndSet() keeps returning false, although get() returns the expected entry; " +
         "get() must read from the primary, and must not hide an expired entry",
     );
+  }
+
+  /** Waits after the database has throttled a call that began at `startedAt`. */
+  async backOff(startedAt: number): Promise<void> {
+    this.#throttledUntil = this.#clock.steady() + THROTTLED_US;
+    this.recordWait(startedAt);
+
+    const { min, spread } = THROTTLED_PAUSE_MS;
+    await new Promise<void>((resolve) => {
+      systemTimer.after(min + systemRandom.next() * spread, resolve);
+    });
+    // The pause must not use up the time that the next attempt has for its answer.
+    this.recordWait(startedAt);
   }
 
   /**

@@ -1,27 +1,33 @@
 // Calls the application's adapter. It gives each call a time limit, validates its result, and turns any failure into
-// the error of an outage.
+// the error of an outage. Throttling is no failure, but a reason to wait.
 //
 // An adapter does not show when its driver connects, and connecting must not use up the timeout of a check. So the
 // connection counts as opening until the next result: at the first call, after a long idle time, and in a trial after
 // an outage. The timeouts of the callers begin after that.
 
-import { unavailable } from "../../errors.ts";
+import { OVERLOADED } from "../../errors.ts";
 import { withResolvers } from "../../platform/es2024.ts";
-import { messageOf } from "../../platform/message-of.ts";
 import { SECOND_US } from "../../platform/time-units.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
-import { afterSteps } from "../../ports/timer.ts";
+import { afterSteps, MAX_QUEUE_MS } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { validateEntry, validateWritten } from "./adapter-results.ts";
+import type { Contention } from "./contention.ts";
 import type { Change, Entry, KeyValueDatabase } from "./database.ts";
+import { databaseError, describeFailure } from "./database-error.ts";
 
 /** A driver may never answer. It is safe to go on without the answer, because every write is conditional. */
 export const CALL_LIMIT_MS = 1_000;
-const CONNECT_LIMIT_MS = 3_000;
+export const CONNECT_LIMIT_MS = 3_000;
 /** Further calls wait here, and not in the driver's pool, where their time limit would run out. */
 export const MAX_CALLS_IN_FLIGHT = 64;
 /** HTTP agents and proxies close a connection after five idle seconds or more. */
 const IDLE_US = 4 * SECOND_US;
+
+export const CLOSED = "the limiter was closed";
+const THROTTLED = Symbol("throttled");
+
+type Operation<Result> = (signal: AbortSignal) => Promise<Result>;
 
 interface Opening {
   readonly limitMs: number;
@@ -30,7 +36,10 @@ interface Opening {
 }
 
 export class DatabaseClient {
+  /** Set after the last limiter has closed. A further call would open the connection again. */
+  isClosed = false;
   readonly #database: KeyValueDatabase;
+  readonly #contention: Contention;
   readonly #clock: SteadyClock;
   /** The result of the last call that has ended. */
   #health: "unknown" | "up" | "down" = "unknown";
@@ -41,8 +50,9 @@ export class DatabaseClient {
   /** Each function starts a call that waits for a free place. */
   readonly #waiting: (() => void)[] = [];
 
-  constructor(database: KeyValueDatabase, clock: SteadyClock) {
+  constructor(database: KeyValueDatabase, clock: SteadyClock, contention: Contention) {
     this.#database = database;
+    this.#contention = contention;
     this.#clock = clock;
   }
 
@@ -65,45 +75,84 @@ export class DatabaseClient {
     else if (this.#health === "up" && isIdle) this.#beginOpening(CALL_LIMIT_MS);
   }
 
+  close(): void {
+    this.isClosed = true;
+    this.#health = "unknown";
+  }
+
   /** After a failure, gives the next call the time to connect. */
   reconnect(): void {
     if (this.#health === "down") this.#health = "unknown";
   }
 
-  get(key: string): Promise<Entry | undefined> {
-    const read = async () => this.#database.get(key);
-    // A pool may hand out a connection that was closed meanwhile. A read changes nothing, so it gets a second try.
-    return this.#call(() => read().catch(read).then(validateEntry));
+  /** @throws OVERLOADED if the database throttles the read for longer than a caller waits. */
+  async get(key: string): Promise<Entry | undefined> {
+    const deadline = this.#clock.steady() + 1_000 * MAX_QUEUE_MS;
+    do {
+      const entry = await this.#call((signal) => this.#read(key, signal));
+      if (entry !== THROTTLED) return entry;
+    } while (this.#clock.steady() < deadline);
+    throw OVERLOADED;
   }
 
-  /** A write that failed may have arrived nevertheless, so it is never repeated. */
-  compareAndSet(key: string, change: Change): Promise<Entry | boolean> {
-    const write = async () => this.#database.compareAndSet(key, change);
-    return this.#call(() => write().then((result) => validateWritten(result, change.value)));
+  /**
+   * A write that failed may have arrived nevertheless, so it is never repeated. A throttled one counts as refused, so
+   * that its commit reads again, and drops the calls whose callers have stopped waiting.
+   */
+  async compareAndSet(key: string, change: Change): Promise<Entry | boolean> {
+    const written = await this.#call(async (signal) =>
+      validateWritten(await this.#database.compareAndSet(key, change, signal), change.value),
+    );
+    return written === THROTTLED ? false : written;
   }
 
-  async #call<Result>(start: () => Promise<Result>): Promise<Result> {
+  async #read(key: string, signal: AbortSignal): Promise<Entry | undefined> {
+    let result: unknown;
+    try {
+      result = await this.#database.get(key, signal);
+    } catch (error) {
+      if (signal.aborted || this.isClosed || this.#database.isOverload?.(error)) throw error;
+
+      // A pool may hand out a connection that was closed meanwhile. A read changes nothing, so it gets a second try.
+      result = await this.#database.get(key, signal);
+    }
+    return validateEntry(result);
+  }
+
+  async #call<Result>(start: Operation<Result>): Promise<Result | typeof THROTTLED> {
     if (this.#callsInFlight < MAX_CALLS_IN_FLIGHT) this.#callsInFlight += 1;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
 
-    const limitMs = this.#opening?.limitMs ?? CALL_LIMIT_MS;
-    const { promise, resolve, reject } = withResolvers<Result>();
-    const cancelTimer = afterSteps(systemTimer, limitMs, () => {
-      reject(new Error(`no answer within ${limitMs} ms`));
-    });
-
-    start().then(resolve, reject);
+    const startedAt = this.#clock.steady();
     try {
-      const result = await promise;
+      const result = await this.#runWithinLimit(start);
       this.#health = "up";
       return result;
     } catch (cause) {
-      this.#health = "down";
-      throw databaseError(messageOf(cause), cause);
+      this.#health = this.#database.isOverload?.(cause) ? "up" : "down";
+      if (this.#health === "down") throw databaseError(describeFailure(cause), cause);
     } finally {
-      cancelTimer();
       this.#endCall();
     }
+
+    await this.#contention.backOff(startedAt);
+    return THROTTLED;
+  }
+
+  #runWithinLimit<Result>(start: Operation<Result>): Promise<Result> {
+    if (this.isClosed) throw new Error(CLOSED);
+
+    const limitMs = this.#opening?.limitMs ?? CALL_LIMIT_MS;
+    const controller = new AbortController();
+    const { promise, resolve, reject } = withResolvers<Result>();
+    const cancelTimer = afterSteps(systemTimer, limitMs, () => {
+      const error = new Error(`no answer within ${limitMs} ms`);
+      reject(error);
+      controller.abort(error);
+    });
+
+    start(controller.signal).then(resolve, reject);
+    return promise.finally(cancelTimer);
   }
 
   #beginOpening(limitMs: number): void {
@@ -124,8 +173,4 @@ export class DatabaseClient {
     this.#opening = undefined;
     this.#openedAt = this.#lastResultAt;
   }
-}
-
-export function databaseError(reason: string, cause?: unknown): Error {
-  return unavailable(`the database of keyValueStore() has failed: ${reason}`, reason, cause);
 }

@@ -93,7 +93,7 @@ export class KeyCommit {
         answerCall(queued, results[index]!, counts);
       return true;
     } catch (error) {
-      const notRun = isUnavailable(error) ? copyAsNotRun(error) : error;
+      const notRun = isUnavailable(error) && error !== OVERLOADED ? copyAsNotRun(error) : error;
       for (const queued of this.#batch)
         queued.reject(this.#unconfirmed.includes(queued) ? error : notRun);
       // If the key hangs while others are busy, calls that were handed back would return until their deadline.

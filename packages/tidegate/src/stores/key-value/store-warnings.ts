@@ -16,7 +16,7 @@ export class StoreWarnings {
 
     this.#warnOnce(
       "TIDEGATE_CLOCKS_DIFFER",
-      `A key of keyValueStore() is ${Math.round(leadUs / SECOND_US)} s ahead of this machine's clock, so the clocks ` +
+      `A key of the store is ${Math.round(leadUs / SECOND_US)} s ahead of this machine's clock, so the clocks ` +
         "of your machines differ. A key follows the fastest clock, and its windows end that much early, until the " +
         "database deletes it. Synchronise the clocks, as with NTP.",
     );
@@ -25,9 +25,17 @@ export class StoreWarnings {
   warnOfFullValue(maxValueBytes: number): void {
     this.#warnOnce(
       "TIDEGATE_VALUE_FULL",
-      `A key of keyValueStore() has filled its value of ${maxValueBytes} bytes, so its requests are denied as ` +
+      `A key of the store has filled its value of ${maxValueBytes} bytes, so its requests are denied as ` +
         "overload. After a large sliding log was changed, the old one takes room until it expires. Raise " +
         "maxValueBytes, or use slidingWindow().",
+    );
+  }
+
+  /** @param problem why the rows stay, and what to do. */
+  warnOfExpiredRows(problem: string): void {
+    this.#warnOnce(
+      "TIDEGATE_EXPIRED_COUNTS_STAY",
+      `Expired counts are not deleted, so the database will keep growing: ${problem}`,
     );
   }
 

@@ -31,7 +31,7 @@ export function requireFit(
 
   throw invalid({
     path: pathOf(field),
-    wrong: `can need ${bytes} bytes for one key, but a value of keyValueStore() has at most ${maxValueBytes}`,
+    wrong: `can need ${bytes} bytes for one key, but a value of the store has at most ${maxValueBytes}`,
     remedy:
       "use slidingWindow() in place of a large log, lower the limit, or raise maxValueBytes if the database allows it",
   });

@@ -1,0 +1,94 @@
+// The entry point "tidegate/mongodb": one limit for all processes that use a MongoDB.
+
+// @ts-expect-error The repository does not install this driver. mongodb-database.ts describes the part that we use.
+import { MongoClient } from "mongodb";
+import {
+  createBuiltInStore,
+  type KeyValueStoreOptions,
+  validateStoreOptions,
+} from "./database-store.ts";
+import { validateDatabaseUrl } from "./options/database-url.ts";
+import { optionError } from "./options/options.ts";
+import { invalid } from "./options/problem.ts";
+import { messageOf } from "./platform/message-of.ts";
+import { asRecord } from "./platform/untyped.ts";
+import type { Store } from "./ports/handles.ts";
+import {
+  type DriverClient,
+  MongodbDatabase,
+} from "./stores/key-value/adapters/mongodb-database.ts";
+import { CONNECT_LIMIT_MS } from "./stores/key-value/database-client.ts";
+
+/** Options of the MongoDB store: a `url` or a `client`. */
+export interface MongodbStoreOptions extends KeyValueStoreOptions {
+  /** Such as "mongodb://user:password@host/database". The store opens a client of its own with the package `mongodb`. */
+  readonly url?: string | undefined;
+  /** A `MongoClient`, which you close yourself. With Mongoose, pass `connection.getClient()`. */
+  readonly client?: { db(name?: string): unknown; connect(): Promise<unknown> } | undefined;
+  /** Default: the database in the URL. */
+  readonly database?: string | undefined;
+  /** A collection for the counts alone; default "tidegate_counts". The store creates it, and its TTL index. */
+  readonly collection?: string | undefined;
+}
+
+const URL_FORM = {
+  example: "mongodb://user:password@host/database",
+  // URL.canParse() rejects a list of hosts, so the driver checks the rest.
+  matches: (url: string) => /^mongodb(\+srv)?:\/\//.test(url),
+};
+
+/**
+ * Creates a store in MongoDB. Limiters with the same database, collection and policies share counts. Its policies have
+ * the defaults `timeout: "250ms"` and `onStoreFailure: "local"`. The driver keeps the process alive until
+ * `limiter.close()`.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const store = mongodbStore({ url: process.env.DATABASE_URL });
+ * const limiter = createLimiter({ store, policies });
+ */
+export function mongodbStore(options: MongodbStoreOptions): Store {
+  validateStoreOptions("mongodbStore", options, ["url", "client", "database", "collection"]);
+  const { database, collection = "tidegate_counts" } = options;
+  if (database !== undefined) validateName("database", database, /^[\w-]{1,63}$/);
+  validateName("collection", collection, /^\w[\w.-]{0,119}$/);
+
+  const adapter = new MongodbDatabase(chooseClient(options), { database, collection });
+  return createBuiltInStore(adapter, options);
+}
+
+/** Returns the application's client, or a function that creates one for the store. */
+function chooseClient({ url, client }: MongodbStoreOptions): DriverClient | (() => DriverClient) {
+  if (client === undefined) return prepareClient(validateDatabaseUrl(url, URL_FORM));
+
+  const { db, connect } = asRecord(client);
+  if (typeof db === "function" && typeof connect === "function") return client as DriverClient;
+  throw invalid({
+    path: ["client"],
+    expected: "a MongoClient",
+    remedy: "with Mongoose, pass connection.getClient()",
+  });
+}
+
+function prepareClient(url: string): () => DriverClient {
+  // By default, an attempt to reach a server that has vanished blocks the next attempt for 30 s.
+  const settings = /[?&]connectTimeoutMS=/i.test(url) ? {} : { connectTimeoutMS: CONNECT_LIMIT_MS };
+  const create = () => new MongoClient(url, settings);
+
+  try {
+    // This only parses the URL, and opens no connection.
+    create();
+  } catch (error) {
+    // Some messages of the driver quote the URL or a part of it, which may be the password.
+    const isHarmless = /^options? [\w, ]+ (is|are) not supported$/.test(messageOf(error));
+    const remedy = isHarmless
+      ? messageOf(error)
+      : "check its options, and percent-encode its password";
+    throw invalid({ path: ["url"], wrong: "is rejected by the package mongodb", remedy });
+  }
+  return create;
+}
+
+function validateName(option: string, name: unknown, pattern: RegExp): void {
+  if (typeof name === "string" && pattern.test(name)) return;
+  throw optionError(option, "a name of letters, digits, _ and -", name);
+}

@@ -1,0 +1,77 @@
+// Sends commands through a client of the AWS SDK: the store's own, or the application's.
+
+import { messageOf } from "../../../platform/message-of.ts";
+import { asRecord } from "../../../platform/untyped.ts";
+
+/** The part of a DynamoDBClient that we use. */
+export interface DriverClient {
+  send(command: DriverCommand, options: object): Promise<unknown>;
+  destroy(): void;
+}
+
+type Handler = (request: unknown) => Promise<unknown>;
+
+interface DriverCommand {
+  readonly middlewareStack: { add(middleware: (next: Handler) => Handler, position: object): void };
+}
+
+type Operation = "CreateTable" | "DescribeTimeToLive" | "GetItem" | "PutItem" | "UpdateTimeToLive";
+type Commands = Readonly<Record<Operation, new (input: object) => DriverCommand>>;
+
+/** Source: the errors of PutItem in DynamoDB's API reference. */
+const THROTTLING_NAMES: readonly unknown[] = [
+  "ProvisionedThroughputExceededException",
+  "RequestLimitExceeded",
+  "ThrottlingException",
+];
+/** Below the SDK's retries, and above its parser of errors. */
+const BELOW_RETRIES = { step: "deserialize", priority: "high" };
+
+/** The SDK does not know this error, so it does not retry it. */
+export class ThrottledError extends Error {}
+
+export class DynamodbClient {
+  /** The application's client, if it has passed one. */
+  readonly client: DriverClient | undefined;
+  readonly #source: DriverClient | (() => DriverClient);
+  readonly #commands: Commands;
+  #ownClient: DriverClient | undefined;
+
+  /** @param source the application's client, or a function that creates one for the store. */
+  constructor(source: DriverClient | (() => DriverClient), commands: Commands) {
+    this.client = typeof source === "function" ? undefined : source;
+    this.#source = source;
+    this.#commands = commands;
+  }
+
+  /** @throws ThrottledError at once. The SDK's own back-off is longer than the time limit of a call. */
+  send(
+    operation: Operation,
+    input: object,
+    abortSignal: AbortSignal | undefined,
+  ): Promise<unknown> {
+    const command = new this.#commands[operation](input);
+    command.middlewareStack.add(reportThrottling, BELOW_RETRIES);
+    return this.#open().send(command, { abortSignal });
+  }
+
+  close(): void {
+    this.#ownClient?.destroy();
+    this.#ownClient = undefined;
+  }
+
+  #open(): DriverClient {
+    if (typeof this.#source !== "function") return this.#source;
+
+    this.#ownClient ??= this.#source();
+    return this.#ownClient;
+  }
+}
+
+function reportThrottling(next: Handler): Handler {
+  return (request) =>
+    next(request).catch((error) => {
+      const isThrottled = THROTTLING_NAMES.includes(asRecord(error).name);
+      throw isThrottled ? new ThrottledError(messageOf(error)) : error;
+    });
+}
