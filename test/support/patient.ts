@@ -17,6 +17,16 @@ const LONGEST_STEP_MS = LONGEST_MS / STEPS;
 /** How many times as long an extended timeout lasts. */
 export const EXTENSION_FACTOR = 30;
 
+/** The objects that extendTimeouts() patches, of which a packed library has its own. */
+const timers = new Set<Timer>([systemTimer]);
+const rowStores = new Set<SqlStore | KeyValueStore>([SqlStore.prototype, KeyValueStore.prototype]);
+
+/** Makes extendTimeouts() also patch another copy of the library, given its timer and one of its stores. */
+export function includeCopy(timer: Timer, store: KeyValueStore): void {
+  timers.add(timer);
+  rowStores.add(Object.getPrototypeOf(store));
+}
+
 /** Returns policies with the longest timeout, which allow nothing after it. */
 export function patient<Name extends string>(
   policies: Readonly<Record<Name, PolicyOptions>>,
@@ -38,10 +48,9 @@ export function patiently(options: PolicyOptions): PolicyOptions {
  */
 export function extendTimeouts(): () => void {
   const restorers = [
-    extendTimers(),
+    ...[...timers].map(extendTimers),
     extendScriptRetries(),
-    extendRowWaits(SqlStore.prototype),
-    extendRowWaits(KeyValueStore.prototype),
+    ...[...rowStores].map(extendRowWaits),
     extendLockHolding(),
   ];
   return () => {
@@ -61,11 +70,11 @@ function extend(delayMs: number): number {
   return isTimeout ? EXTENSION_FACTOR * delayMs : delayMs;
 }
 
-function extendTimers() {
-  const { after } = systemTimer;
+function extendTimers(timer: Timer) {
+  const { after } = timer;
   const patientTimer: Timer = { after: (delayMs, ...rest) => after(extend(delayMs), ...rest) };
-  Object.assign(systemTimer, patientTimer);
-  return () => Object.assign(systemTimer, { after });
+  Object.assign(timer, patientTimer);
+  return () => Object.assign(timer, { after });
 }
 
 /** The time to repeat a call, as after NOSCRIPT, is read from the clock, and not from a timer. */

@@ -1,10 +1,12 @@
-// The processor time of a check with keyValueStore, beside the stores of rate-limiter-flexible. The adapters are the
-// code blocks of docs/key-value.md, and the servers start as in the tests of that page.
+// The processor time of a check on the built-in adapters, beside the stores of rate-limiter-flexible. Tidegate is the
+// packed library, and the servers start as in the tests.
 
-import { join } from "node:path";
-import { DRIVERS, saveAdapter } from "tidegate-test-support/page-adapters";
+import {
+  createProject,
+  DRIVERS,
+  type Project,
+} from "../../../test/outside/stores/key-value-project.ts";
 import { START_SERVER } from "../../../test/outside/stores/key-value-servers.ts";
-import { install } from "../../../test/outside/versions/install.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import type { Section } from "../report/section.ts";
@@ -23,10 +25,10 @@ export const keyValueBenchmark: Benchmark = {
   page: "key-value.md",
   async *run(effort) {
     const databases = Object.keys(DATABASES) as DatabaseName[];
-    const project = install(...databases.map((database) => DRIVERS[database])).folder;
+    const project = await createProject();
 
     for (const database of databases) {
-      const [ours, theirs] = await measure(database, join(project, database), effort);
+      const [ours, theirs] = await measure(database, project, effort);
       yield toSection(database, ours!, theirs!);
     }
   },
@@ -35,21 +37,18 @@ export const keyValueBenchmark: Benchmark = {
 /** Starts a server, and returns the rounds of Tidegate and those of rate-limiter-flexible. */
 async function measure(
   database: DatabaseName,
-  folder: string,
+  project: Project,
   { rounds, sliceMs }: Effort,
 ): Promise<Rounds[]> {
-  const adapterPath = saveAdapter(database, folder);
   await using cleanUps = new AsyncDisposableStack();
-  const { child, variables } = await START_SERVER[database](folder, {
+  const { child, url } = await START_SERVER[database](project.require, {
     onTestFinished: (cleanUp) => cleanUps.defer(async () => void (await cleanUp())),
   });
-  // The contenders inherit these variables, through which the adapter finds the server.
-  Object.assign(process.env, variables);
 
   return await measureInTurn({
     file: FILE,
     names: [TIDEGATE, FLEXIBLE],
-    args: [database, adapterPath, `${child.pid}`],
+    args: [database, project.folder, url, `${child.pid}`],
     rounds,
     // Linux reports the server's time in steps of 10 ms, so the usual slice would be too coarse.
     request: { durationMs: 2 * sliceMs },
@@ -73,7 +72,7 @@ function toSection(database: DatabaseName, ours: Rounds, theirs: Rounds): Sectio
 
   return {
     title: DATABASES[database],
-    how: `The driver is ${DRIVERS[database].replace("@", " ")}.`,
+    how: `${database === "memcached" ? "The driver of rate-limiter-flexible" : "The driver"} is ${DRIVERS[database].replace("@", " ")}.`,
     valuesTitle: "Tidegate's time ÷ the other's",
     measurements,
     bounds: WORKLOADS.map(({ title, targets }) => ({

@@ -1,23 +1,23 @@
-// One library on one database, in its own process. Arguments: the library's name, the database's name, the path of its
-// adapter, and the process id of its server.
+// One library on one database, in its own process. Arguments: the library's name, the database's name, the folder of
+// a project with the packed library and the drivers, the URL of the server, and its process id.
 
-import { createLimiter, fixedWindow } from "tidegate";
-import { keyValueStore } from "tidegate/key-value";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { createRequire } from "node:module";
+import { patient } from "tidegate-test-support/patient";
 import { answerMeasurements, type Request } from "../process/answer.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
 import { closedLoop } from "../process/load.ts";
 import { chooseLimit } from "../process/trial.ts";
 import { requireAllowed, verifyLimiter, wasAllowed } from "../verify.ts";
-import { openFlexible } from "./flexible.ts";
+import { connect, openFlexible } from "./flexible.ts";
 import { type DatabaseName, WORKLOADS, type Workload } from "./workloads.ts";
 
 /** Rejects if the request is denied, and on an error. */
 type Check = (key: string) => Promise<unknown>;
 
-const [name, databaseName, adapterPath, serverPid] = process.argv.slice(2) as [
+const [name, databaseName, project, url, serverPid] = process.argv.slice(2) as [
   string,
   DatabaseName,
+  string,
   string,
   string,
 ];
@@ -26,12 +26,15 @@ const LIMIT = chooseLimit(1_000_000_000);
 const WARM_UP_CHECKS = 3_000;
 const WARM_UP_IN_FLIGHT = 8;
 
-extendTimeouts();
-const { database, client } = await import(adapterPath);
+const require = createRequire(`${project}/package.json`);
+/** By its path, because the export condition of this process would lead to the sources. */
+const loadPacked = (file: string) => require(`./node_modules/tidegate/dist/${file}.js`);
+const client = name === "Tidegate" ? undefined : connect(databaseName, url, require);
 
 async function withTidegate(): Promise<Check> {
+  const { createLimiter, fixedWindow }: typeof import("tidegate") = loadPacked("index");
   const limiter = createLimiter({
-    store: keyValueStore(database),
+    store: loadPacked(databaseName)[`${databaseName}Store`]({ url }),
     policies: patient({ api: { limits: [fixedWindow({ limit: LIMIT, window: "1d" })] } }),
   });
   return async (key) => requireAllowed(await limiter.check({ policy: "api", key }));

@@ -1,4 +1,4 @@
-// Opens the stores of rate-limiter-flexible on the clients that the adapters of docs/key-value.md export.
+// Opens the stores of rate-limiter-flexible on the drivers of the databases.
 
 import { callbackify } from "node:util";
 import {
@@ -21,6 +21,18 @@ interface MemcacheClient {
   get(key: string): Promise<{ value: number } | undefined>;
 }
 
+/** Returns a client that all limiters of the process share. */
+export function connect(database: DatabaseName, url: string, require: NodeJS.Require): unknown {
+  switch (database) {
+    case "mysql":
+      return require("mysql2").createPool(url);
+    case "mongodb":
+      return new (require("mongodb").MongoClient)(url);
+    case "memcached":
+      return new (require("memcache-client").MemcacheClient)({ server: new URL(url).host });
+  }
+}
+
 export async function openFlexible(
   database: DatabaseName,
   client: unknown,
@@ -28,8 +40,7 @@ export async function openFlexible(
 ): Promise<RateLimiterAbstract> {
   switch (database) {
     case "mysql":
-      // It needs the pool with callbacks, which the pool with promises wraps.
-      return openOnMysql((client as { pool: unknown }).pool, limit);
+      return openOnMysql(client, limit);
     case "mongodb":
       return openOnMongodb(client, limit);
     case "memcached":

@@ -21,7 +21,7 @@ export const WORKLOADS: readonly Workload[] = [
     nodes: 1,
     inFlight: 1,
     keys: 500,
-    targets: { mysql: 0.85, mongodb: 1.6, memcached: 2.5 },
+    targets: { mysql: 0.85, mongodb: 1.1, memcached: 1.1 },
   },
   {
     title: "one at a time, 500 keys, four nodes",

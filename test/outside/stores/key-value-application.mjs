@@ -1,17 +1,21 @@
-// An application on the packed library and an adapter of docs/key-value.md. key-value.test.ts copies it beside that
-// adapter. Each line of its input is an order as JSON, which it answers with a line of decisions.
+// An application on the packed library. key-value.test.ts copies it into a project. Its arguments are an entry point and
+// the options of its store, or none for the adapter in database.mjs. Each line of its input is an order as JSON, which
+// it answers with a line of decisions.
 
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { createLimiter, tokenBucket } from "tidegate";
 import { keyValueStore } from "tidegate/key-value";
 
-const { database } = await import(new URL("database.mjs", import.meta.url));
+const [entryPoint, options] = process.argv.slice(2);
+const store = entryPoint
+  ? (await import(`tidegate/${entryPoint}`))[`${entryPoint}Store`](JSON.parse(options))
+  : keyValueStore((await import(new URL("database.mjs", import.meta.url))).database);
 
 // The bucket gains no whole token during a test. The timeout is the longest, because the machine may be busy.
 const limits = [tokenBucket({ capacity: 1_000, refill: "1/d" })];
 const limiter = createLimiter({
-  store: keyValueStore(database),
+  store,
   policies: { api: { limits, timeout: "1s" } },
 });
 

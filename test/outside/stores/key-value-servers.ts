@@ -1,105 +1,108 @@
-// Starts a server for each adapter of docs/key-value.md on a free port, and sets it up as the page says.
+// Starts an empty server for each built-in adapter, on a free port of the loopback.
 
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { connect } from "node:net";
-import { userInfo } from "node:os";
-import { join } from "node:path";
+import { devNull, userInfo } from "node:os";
 import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { userEnvironment } from "tidegate-test-support/packed";
-import { type AdapterName, pageBlock } from "tidegate-test-support/page-adapters";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
-export const DYNALITE = "dynalite@4.0.0";
+/** With these, the AWS SDK looks for a region or credentials in no other place. */
+export const AWS_VARIABLES = {
+  AWS_REGION: "eu-west-1",
+  AWS_ACCESS_KEY_ID: "test",
+  AWS_SECRET_ACCESS_KEY: "test",
+  AWS_PROFILE: "",
+  AWS_CONFIG_FILE: devNull,
+  AWS_SHARED_CREDENTIALS_FILE: devNull,
+  AWS_EC2_METADATA_DISABLED: "true",
+};
 
 export interface DatabaseServer {
   readonly child: ChildProcess;
-  /** The environment variables through which the adapter finds this server. */
-  readonly variables: Readonly<Record<string, string>>;
+  readonly port: number;
+  /** Leads to the database "shop", if the server has databases. */
+  readonly url: string;
+  crash(): Promise<void>;
+  /** Starts it again after a crash, with the same port and files. */
+  start(): Promise<void>;
 }
 
-/** `folder` has the adapter as `database.mjs`, and is in a project with the drivers and dynalite. */
-type StartServer = (folder: string, scope: Scope) => Promise<DatabaseServer>;
+/** @param require loads the drivers and dynalite. */
+type StartServer = (
+  require: NodeJS.Require,
+  scope: Scope,
+  options?: string[],
+) => Promise<DatabaseServer>;
 
 const run = promisify(execFile);
 /** MySQL and Memcached run as root only if they are asked to. */
 const AS_THIS_USER = `--user=${userInfo().username}`;
+/** A busy disk must not look like an outage. */
+const WITHOUT_SYNC = ["--innodb-flush-log-at-trx-commit=2", "--skip-log-bin"];
 
-export const START_SERVER: Readonly<Record<AdapterName, StartServer>> = {
-  async mysql(folder, scope) {
-    const data = temporaryFolder("mysql");
-    const options = ["--no-defaults", AS_THIS_USER, `--datadir=${data}`];
+export const START_SERVER = {
+  async mysql(require, scope) {
+    const options = ["--no-defaults", AS_THIS_USER, `--datadir=${temporaryFolder("mysql")}`];
     await run("mysqld", [...options, "--initialize-insecure"]);
-
-    const port = await freePort();
-    const network = [
-      `--port=${port}`,
-      "--bind-address=127.0.0.1",
-      "--socket=socket",
-      "--mysqlx=OFF",
-    ];
-    // A busy disk must not look like an outage.
-    const withoutSync = ["--innodb-flush-log-at-trx-commit=0", "--skip-log-bin"];
-    const child = await serve(["mysqld", ...options, ...network, ...withoutSync], port, scope);
-
-    const uri = `mysql://root@127.0.0.1:${port}`;
-    const { createConnection } = requireIn(folder)("mysql2/promise");
-    const connection = await createConnection({ uri, multipleStatements: true });
-    await connection.query(`CREATE DATABASE shop; USE shop; ${pageBlock("mysql.sql")}`);
-    await connection.end();
-    return { child, variables: { DATABASE_URL: `${uri}/shop` } };
+    return serveSql(["mysqld", ...options, "--mysqlx=OFF"], require, scope);
   },
 
-  async mongodb(folder, scope) {
+  // Under these settings of isolation, MariaDB has an error of its own for a conflict.
+  mariadb(require, scope) {
+    const options = ["--no-defaults", AS_THIS_USER, `--datadir=${temporaryFolder("mariadb")}`];
+    const isolation = ["--transaction-isolation=SERIALIZABLE", "--innodb-snapshot-isolation=ON"];
+    return serveSql(["mariadbd", ...options, ...isolation, "--skip-grant-tables"], require, scope);
+  },
+
+  async mongodb(_require, scope, options = []) {
     const port = await freePort();
     const network = [`--port=${port}`, "--bind_ip=127.0.0.1", "--nounixsocket"];
     const data = [`--dbpath=${temporaryFolder("mongodb")}`, "--setParameter=ttlMonitorSleepSecs=1"];
-    const child = await serve(["mongod", ...network, ...data], port, scope);
-
-    const variables = { DATABASE_URL: `mongodb://127.0.0.1:${port}/shop` };
-    await runBlock("mongodb-setup.mjs", folder, variables);
-    return { child, variables };
+    return serve(
+      ["mongod", ...network, ...data, ...options],
+      `mongodb://127.0.0.1:${port}/shop`,
+      scope,
+    );
   },
 
-  async dynamodb(folder, scope) {
+  async dynamodb(require, scope) {
+    Object.assign(process.env, AWS_VARIABLES);
     const port = await freePort();
-    const dynalite = requireIn(folder).resolve("dynalite/cli.js");
     const options = [`--port=${port}`, "--host=127.0.0.1", "--createTableMs=0"];
-    const child = await serve([process.execPath, dynalite, ...options], port, scope);
-
-    const variables = {
-      AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
-      AWS_REGION: "eu-west-1",
-      AWS_ACCESS_KEY_ID: "test",
-      AWS_SECRET_ACCESS_KEY: "test",
-    };
-    await runBlock("dynamodb-setup.mjs", folder, variables);
-    return { child, variables };
+    const dynalite = require.resolve("dynalite/cli.js");
+    return serve([process.execPath, dynalite, ...options], `http://127.0.0.1:${port}`, scope);
   },
 
-  async memcached(_folder, scope) {
+  async memcached(_require, scope, options = []) {
     const port = await freePort();
-    const options = [AS_THIS_USER, `--port=${port}`, "--listen=127.0.0.1"];
-    const child = await serve(["memcached", ...options], port, scope);
-    return { child, variables: { MEMCACHED_SERVER: `127.0.0.1:${port}` } };
+    const network = [`--port=${port}`, "--listen=127.0.0.1"];
+    return serve(
+      ["memcached", AS_THIS_USER, ...network, ...options],
+      `memcached://127.0.0.1:${port}`,
+      scope,
+    );
   },
-};
+} satisfies Record<string, StartServer>;
 
-/** Runs a program of the page beside the adapter, and returns its output. */
-export async function runBlock(
-  file: string,
-  folder: string,
-  variables: DatabaseServer["variables"],
-): Promise<string> {
-  writeFileSync(join(folder, file), pageBlock(file));
-  const env = { ...userEnvironment, ...variables };
-  const { stdout } = await run(process.execPath, [file], { cwd: folder, env });
-  return stdout;
+export type ServerName = keyof typeof START_SERVER;
+
+/** Runs statements as the user of `uri`, and returns the result. */
+export async function runSql(require: NodeJS.Require, uri: string, sql: string) {
+  const connection = await require("mysql2/promise").createConnection({
+    uri,
+    multipleStatements: true,
+  });
+  try {
+    const [result] = await connection.query(sql);
+    return result;
+  } finally {
+    await connection.end();
+  }
 }
 
 /** Kills a process at the end of the scope, or when this process exits. That also works if a test has frozen it. */
@@ -114,18 +117,55 @@ export function killAfter(scope: Scope, child: ChildProcess): void {
   });
 }
 
-/** Runs a command, and waits until it listens on `port`. */
-async function serve([program, ...args]: [string, ...string[]], port: number, scope: Scope) {
-  const child = spawn(program, args, { env: userEnvironment, stdio: "ignore" });
-  await once(child, "spawn");
-  killAfter(scope, child);
+type Command = [program: string, ...args: string[]];
 
-  await eventually(async () => {
-    const socket = connect(port, "127.0.0.1");
-    await once(socket, "connect");
-    socket.destroy();
-  });
-  return child;
+async function serveSql(command: Command, require: NodeJS.Require, scope: Scope) {
+  const port = await freePort();
+  const network = [
+    `--port=${port}`,
+    "--bind-address=127.0.0.1",
+    "--socket=socket",
+    "--max-connections=500",
+  ];
+  const root = `mysql://root@127.0.0.1:${port}`;
+
+  const server = await serve([...command, ...network, ...WITHOUT_SYNC], `${root}/shop`, scope);
+  await runSql(require, root, "CREATE DATABASE shop");
+  return server;
 }
 
-const requireIn = (folder: string) => createRequire(join(folder, "database.mjs"));
+/** Runs a command, and waits until it listens on the port of `url`. */
+async function serve(
+  [program, ...args]: Command,
+  url: string,
+  scope: Scope,
+): Promise<DatabaseServer> {
+  const port = Number(new URL(url).port);
+  let child: ChildProcess;
+
+  async function start(): Promise<void> {
+    child = spawn(program, args, { env: userEnvironment, stdio: "ignore" });
+    await once(child, "spawn");
+    killAfter(scope, child);
+
+    await eventually(async () => {
+      const socket = connect(port, "127.0.0.1");
+      await once(socket, "connect");
+      socket.destroy();
+    });
+  }
+
+  await start();
+  return {
+    get child() {
+      return child;
+    },
+    port,
+    url,
+    start,
+    async crash() {
+      child.kill("SIGKILL");
+      await once(child, "exit");
+    },
+  };
+}

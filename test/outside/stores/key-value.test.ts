@@ -1,28 +1,31 @@
-// Runs the adapters of docs/key-value.md against real MySQL, MongoDB and Memcached servers, and against dynalite, a
-// stand-in for DynamoDB. Tests that start an application use the packed library.
+// Runs the built-in adapters against real MySQL, MariaDB, MongoDB and Memcached servers, and against dynalite, a stand-in
+// for DynamoDB. The stores come from the packed library.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { cpSync, readFileSync } from "node:fs";
+import { execFile, spawn } from "node:child_process";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { createLimiter, type Decision, tokenBucket } from "tidegate";
-import { keyValueStore, testDatabase } from "tidegate/key-value";
+import { promisify } from "node:util";
+import type { Decision } from "tidegate";
+import { testDatabase } from "tidegate/key-value";
+import { codeBlocks, parseCodeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
-import { packPackages, userEnvironment } from "tidegate-test-support/packed";
-import { type AdapterName, DRIVERS, saveAdapter } from "tidegate-test-support/page-adapters";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { userEnvironment } from "tidegate-test-support/packed";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { FIRST_RELEASE, unpackCommit } from "tidegate-test-support/release";
 import { protocolOf } from "tidegate-test-support/stores";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
-import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { beforeAll, describe, test } from "vitest";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
-import { install } from "../versions/install.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { createProject, type EntryPoint, type Project } from "./key-value-project.ts";
 import {
+  AWS_VARIABLES,
   type DatabaseServer,
-  DYNALITE,
   killAfter,
-  runBlock,
+  runSql,
+  type ServerName,
   START_SERVER,
 } from "./key-value-servers.ts";
 
@@ -37,78 +40,114 @@ interface Order {
 
 type Answer = Pick<Decision, "allowed" | "source" | "remaining">;
 
-describe("the adapters of docs/key-value.md", { tags: "release" }, () => {
-  let project: string;
+/** A folder in the project, and the environment in which its programs find one server. */
+interface Place {
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+const run = promisify(execFile);
+let project: Project;
+
+describe("the built-in adapters", { tags: "release" }, () => {
   beforeAll(async () => {
-    const tarballs = await packPackages(temporaryFolder("packed"), ["tidegate"]);
-    project = install(...tarballs.values(), ...Object.values(DRIVERS), DYNALITE).folder;
+    project = await createProject();
   });
 
-  for (const name of Object.keys(DRIVERS) as AdapterName[]) {
-    describe(name, () => testAdapter(name, () => join(project, name)));
+  test("the clients of the drivers fit the types of the options", () => {
+    writeFileSync(join(project.folder, "clients.mts"), WITH_CLIENTS);
+    const types = ["--types", "node", "--typeRoots", join(ROOT, "node_modules/@types")];
+    const options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", ...types];
+    project.run(
+      process.execPath,
+      join(ROOT, "node_modules/typescript/bin/tsc"),
+      ...options,
+      "clients.mts",
+    );
+  });
+
+  for (const name of Object.keys(START_SERVER) as ServerName[]) {
+    describe(name, () => testServer(name, name === "mariadb" ? "mysql" : name));
   }
 });
 
-function testAdapter(name: AdapterName, getFolder: () => string): void {
+const WITH_CLIENTS = `import { DynamoDB, DynamoDBClient } from "@aws-sdk/client-dynamodb";
+import { MongoClient } from "mongodb";
+import { createPool } from "mysql2";
+import { createPool as createPromisePool } from "mysql2/promise";
+import { dynamodbStore } from "tidegate/dynamodb";
+import { mongodbStore } from "tidegate/mongodb";
+import { mysqlStore } from "tidegate/mysql";
+
+mysqlStore({ client: createPool("") });
+mysqlStore({ client: createPromisePool("") });
+mongodbStore({ client: new MongoClient("") });
+dynamodbStore({ client: new DynamoDBClient() });
+dynamodbStore({ client: new DynamoDB() });
+// @ts-expect-error
+mysqlStore({ client: new MongoClient("") });
+`;
+
+function testServer(name: ServerName, entryPoint: EntryPoint): void {
   const scope = suiteScope();
   let server: DatabaseServer;
-  let adapter: Awaited<ReturnType<typeof importAdapter>>;
+  let place: Place;
+  const startBuiltIn = (context: Scope) =>
+    startApplication(place, [entryPoint, JSON.stringify({ url: server.url })], context);
 
   beforeAll(async () => {
-    const path = saveAdapter(name, getFolder());
-    const application = new URL("key-value-application.mjs", import.meta.url);
-    cpSync(application, join(getFolder(), "application.mjs"));
-
-    server = await START_SERVER[name](getFolder(), scope);
-    adapter = await importAdapter(path, server, scope);
+    server = await START_SERVER[name](project.require, scope);
+    place = preparePlace(name, server);
   });
 
-  test("the first program of the page prints its result, and ends", async () => {
-    assert.equal(await runBlock("first-check.mjs", getFolder(), server.variables), "store 99\n");
+  // This must be the first test, so that the former page creates the table.
+  test("an adapter of the first release shares its table, and one exact limit, with the store", async (context) => {
+    await followFormerPage(name, entryPoint, server, place);
+    const copies = [1, 2].map(() => startApplication(place, [], context));
+    await copies[0]!.untilConnected();
+    await copies[0]!.ask({ key: "former", checksEach: 10 });
+
+    const builtIn = [1, 2].map(() => startBuiltIn(context));
+    await builtIn[0]!.untilConnected();
+    assert.deepEqual(await builtIn[0]!.ask({ key: "former" }), [
+      { allowed: true, source: "store", remaining: 989 },
+    ]);
+
+    // The copy does not know MariaDB's error for a conflict.
+    if (name !== "mariadb") await shareOneKey("mixed", [...copies, ...builtIn]);
   });
 
-  test("passes testDatabase", () => testDatabase(adapter.database));
+  test("the program of the page prints its result, and ends", async () => {
+    const blocks = codeBlocks("docs/stores.md");
+    const find = (file: string) => blocks.find(({ flags }) => flags.file === file)!.code;
+    writeFileSync(join(place.cwd, "store.mjs"), find(`${entryPoint}.mjs`));
+    writeFileSync(join(place.cwd, "first-check.mjs"), find("first-check.mjs"));
+
+    assert.equal((await run(process.execPath, ["first-check.mjs"], place)).stdout, "store 99\n");
+  });
+
+  test("passes testDatabase, also with the longest value of a new table", async (context) => {
+    const adapter = project.openAdapter(entryPoint, { url: server.url, table: "tested" });
+    context.onTestFinished(() => adapter.close());
+    // MariaDB accepts 16 MB in a statement by default, and a write has two values.
+    await testDatabase(adapter, { maxValueBytes: Math.min(adapter.maxValueBytes, 8_000_000) });
+  });
 
   describe("with patience", () => {
     beforeAll(extendTimeouts);
 
-    const createStore = () => protocolOf(keyValueStore(adapter.database));
+    const createStore = () => protocolOf(project.createStore(entryPoint, { url: server.url }));
     storeContract(name, async () => ({ createStore, close: async () => {} }), { skip: false });
-
-    if (name === "dynamodb") {
-      test("a write that the AWS SDK repeats counts once", () => loseAnswers(adapter));
-    }
   });
 
-  // dynalite deletes nothing.
-  if (name !== "dynamodb") {
-    test("the database deletes an expired key, and keeps the others", async () => {
-      const { database } = adapter;
-      assert.ok(await database.compareAndSet("kept", { value: "1", ttlSeconds: 3_600 }));
-      assert.ok(await database.compareAndSet("expiring", { value: "1", ttlSeconds: 1 }));
-
-      await eventually(async () => assert.ok(!(await database.get("expiring"))));
-      assert.ok(await database.get("kept"));
-    });
-  }
-
-  test("four processes on one key allow exactly 1,000, without overload or fallback", async (context) => {
-    const applications = [1, 2, 3, 4].map(() => startApplication(getFolder(), server, context));
-    await Promise.all(applications.map(({ untilConnected }) => untilConnected()));
-
-    const order = { key: "shared", callers: 4, checksEach: 125 };
-    const answers = (await Promise.all(applications.map(({ ask }) => ask(order)))).flat();
-
-    const allowed = answers.filter((answer) => answer.allowed);
-    assert.equal(allowed.length, 1_000);
-    assert.equal(new Set(allowed.map(({ remaining }) => remaining)).size, 1_000);
-    // A denial may come from the process's cache of the store's denials.
-    const undecided = answers.filter(({ source }) => source !== "store" && source !== "cache");
-    assert.deepEqual(undecided, []);
-  });
+  test("four processes on one key allow exactly 1,000, without overload or fallback", (context) =>
+    shareOneKey(
+      "shared",
+      [1, 2, 3, 4].map(() => startBuiltIn(context)),
+    ));
 
   test("processes that are frozen after each answer count each id once", async (context) => {
-    const applications = [1, 2].map(() => startApplication(getFolder(), server, context));
+    const applications = [1, 2].map(() => startBuiltIn(context));
     await Promise.all(applications.map(({ untilConnected }) => untilConnected()));
 
     // So many ids that the store moves most of them to keys of their own. The second pass repeats them all.
@@ -125,7 +164,7 @@ function testAdapter(name: AdapterName, getFolder: () => string): void {
   });
 
   test("a frozen server leads to the fallback, and has its counts when it thaws", async (context) => {
-    const { ask, untilConnected } = startApplication(getFolder(), server, context);
+    const { ask, untilConnected } = startBuiltIn(context);
     await untilConnected();
     await ask({ key: "before", checksEach: 10 });
 
@@ -143,19 +182,65 @@ function testAdapter(name: AdapterName, getFolder: () => string): void {
   });
 }
 
-/** Loads an adapter into this process. The AWS SDK reads its variables late, so they stay set. */
-async function importAdapter(path: string, { variables }: DatabaseServer, scope: Scope) {
-  Object.assign(process.env, variables);
-  const adapter = await import(path);
-  scope.onTestFinished(adapter.closeDatabase);
-  return adapter;
+async function shareOneKey(key: string, applications: ReturnType<typeof startApplication>[]) {
+  await Promise.all(applications.map(({ untilConnected }) => untilConnected()));
+
+  const order = { key, callers: 4, checksEach: 125 };
+  const answers = (await Promise.all(applications.map(({ ask }) => ask(order)))).flat();
+
+  const allowed = answers.filter((answer) => answer.allowed);
+  assert.equal(allowed.length, 1_000);
+  assert.equal(new Set(allowed.map(({ remaining }) => remaining)).size, 1_000);
+  // A denial may come from the process's cache of the store's denials.
+  const undecided = answers.filter(({ source }) => source !== "store" && source !== "cache");
+  assert.deepEqual(undecided, []);
 }
 
-function startApplication(cwd: string, { variables }: DatabaseServer, scope: Scope) {
-  const env = { ...userEnvironment, ...variables, NODE_NO_WARNINGS: "1" };
-  const child = spawn(process.execPath, ["application.mjs"], {
+function preparePlace(name: ServerName, { url, port }: DatabaseServer): Place {
+  const cwd = join(project.folder, name);
+  mkdirSync(cwd);
+  cpSync(new URL("key-value-application.mjs", import.meta.url), join(cwd, "application.mjs"));
+
+  const variables = {
+    DATABASE_URL: url,
+    AWS_ENDPOINT_URL: url,
+    MEMCACHED_URL: url,
+    MEMCACHED_SERVER: `127.0.0.1:${port}`,
+  };
+  return {
     cwd,
-    env,
+    env: { ...userEnvironment, ...AWS_VARIABLES, ...variables, NODE_NO_WARNINGS: "1" },
+  };
+}
+
+/** Copies the adapter from the page of the first release, and sets the database up as that page says. */
+async function followFormerPage(
+  name: ServerName,
+  entryPoint: EntryPoint,
+  server: DatabaseServer,
+  place: Place,
+) {
+  const page = "docs/key-value.md";
+  const blocks = parseCodeBlocks(
+    readFileSync(join(unpackCommit(FIRST_RELEASE, [page]), page), "utf8"),
+  );
+  const find = (file: string) => blocks.find(({ flags }) => flags.file === file)?.code;
+  writeFileSync(join(place.cwd, "database.mjs"), find(`${entryPoint}.mjs`)!);
+
+  const setUp = find(`${entryPoint}-setup.mjs`);
+  if (setUp !== undefined) {
+    writeFileSync(join(place.cwd, "set-up.mjs"), setUp);
+    await run(process.execPath, ["set-up.mjs"], place);
+  } else if (entryPoint === "mysql") {
+    // Our MariaDB has no system tables, and so no events.
+    const sql = find("mysql.sql")!;
+    await runSql(project.require, server.url, name === "mariadb" ? sql.split(";")[0]! : sql);
+  }
+}
+
+function startApplication(place: Place, args: string[], scope: Scope) {
+  const child = spawn(process.execPath, ["application.mjs", ...args], {
+    ...place,
     stdio: ["pipe", "pipe", "inherit"],
   });
   killAfter(scope, child);
@@ -186,37 +271,4 @@ function startApplication(cwd: string, { variables }: DatabaseServer, scope: Sco
 
 function untilFrozen(pid: number): Promise<void> {
   return eventually(() => assert.match(readFileSync(`/proc/${pid}/status`, "utf8"), /^State:\tT/m));
-}
-
-/** Loses the answers to some successful writes below the retries of the SDK, which then sends them again. */
-async function loseAnswers({ client, database }: Awaited<ReturnType<typeof importAdapter>>) {
-  const writes = { stored: 0, lost: 0 };
-  type Send = (request: unknown) => Promise<unknown>;
-  const loseEveryFourth = (send: Send, { commandName }: { commandName: string }): Send => {
-    if (commandName !== "PutItemCommand") return send;
-    return async (request) => {
-      const response = await send(request);
-      writes.stored += 1;
-      if (writes.stored % 4 !== 0) return response;
-
-      writes.lost += 1;
-      throw Object.assign(new Error("socket hang up"), { code: "ECONNRESET" });
-    };
-  };
-  const position = { name: "lose", relation: "after", toMiddleware: "retryMiddleware" };
-  client.middlewareStack.addRelativeTo(loseEveryFourth, position);
-
-  const limits = [tokenBucket({ capacity: 100, refill: "1/d" })];
-  const policies = patient({ repeated: { limits } });
-  const limiter = createLimiter({ store: keyValueStore(database), policies });
-  try {
-    for (let count = 1; count <= 40; count += 1) {
-      const { source, remaining } = await limiter.check({ policy: "repeated", key: "ada" });
-      assert.deepEqual({ source, remaining }, { source: "store", remaining: 100 - count });
-    }
-    assert.ok(writes.lost >= 5, `only ${writes.lost} answers were lost`);
-  } finally {
-    await limiter.close();
-    client.middlewareStack.remove("lose");
-  }
 }

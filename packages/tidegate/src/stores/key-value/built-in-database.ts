@@ -12,6 +12,8 @@ export interface BuiltInDatabase<Version = unknown> extends KeyValueDatabase<Ver
   readonly client: object | undefined;
   /** Undefined if the database deletes expired keys without any help. */
   readonly expiry: ExpiryTask | undefined;
+  /** Why the driver cannot connect, if it keeps that to itself and lets the calls wait. */
+  readonly connectionProblem?: string | undefined;
   /** Closes the adapter's own connections, and never rejects. The next operation opens new ones. */
   close(): Promise<void>;
 }

@@ -8,6 +8,7 @@
 import { OVERLOADED } from "../../errors.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import { SECOND_US } from "../../platform/time-units.ts";
+import { asRecord } from "../../platform/untyped.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import { afterSteps, MAX_QUEUE_MS } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
@@ -146,7 +147,9 @@ export class DatabaseClient {
     const controller = new AbortController();
     const { promise, resolve, reject } = withResolvers<Result>();
     const cancelTimer = afterSteps(systemTimer, limitMs, () => {
-      const error = new Error(`no answer within ${limitMs} ms`);
+      const { connectionProblem } = asRecord(this.#database);
+      const detail = typeof connectionProblem === "string" ? `: ${connectionProblem}` : "";
+      const error = new Error(`no answer within ${limitMs} ms${detail}`);
       reject(error);
       controller.abort(error);
     });

@@ -12,7 +12,13 @@ import { ExpiryProblem, ExpiryTask } from "../expiry-task.ts";
 export interface DriverClient {
   connect(): Promise<unknown>;
   close(): Promise<void>;
+  on(event: string, listener: (heartbeat: Heartbeat) => void): unknown;
+  off(event: string, listener: (heartbeat: Heartbeat) => void): unknown;
   db(name?: string): { collection(name: string, options: object): DriverCollection };
+}
+
+interface Heartbeat {
+  readonly failure?: Error;
 }
 
 interface DriverCollection {
@@ -36,6 +42,7 @@ type KeptUntil = number;
 
 /** Whatever the URL says. Under the read concern "majority", even the primary returns values that are out of date. */
 const READ_LATEST = { readPreference: "primary", readConcern: { level: "local" } };
+const HEARTBEAT_EVENTS = ["serverHeartbeatFailed", "serverHeartbeatSucceeded"];
 const ERROR_CODE = { unauthorized: 13, duplicateKey: 11_000 } as const;
 /** A document is kept this much longer than it must be, so that most writes can leave its expiry as it is. */
 const EXTRA_SECONDS = 60;
@@ -47,6 +54,7 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
   readonly maxValueBytes = 8_000_000;
   readonly client: DriverClient | undefined;
   readonly expiry = new ExpiryTask((signal) => this.#ensureIndex(signal));
+  connectionProblem: string | undefined;
   readonly #source: DriverClient | (() => DriverClient);
   readonly #names: Names;
   readonly #clock = createSystemClock();
@@ -88,10 +96,17 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
   }
 
   async close(): Promise<void> {
-    const ownClient = this.client === undefined ? this.#open?.client : undefined;
+    if (this.#open === undefined) return;
+
+    const { client } = this.#open;
     this.#open = undefined;
-    await ownClient?.close().catch(() => {});
+    for (const event of HEARTBEAT_EVENTS) client.off(event, this.#recordHeartbeat);
+    if (client !== this.client) await client.close().catch(() => {});
   }
+
+  readonly #recordHeartbeat = ({ failure }: Heartbeat): void => {
+    this.connectionProblem = failure?.message;
+  };
 
   /**
    * Only a pipeline can read the server's clock. Together with the change of the TTL index, it takes the server much
@@ -113,6 +128,7 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
       const client = typeof this.#source === "function" ? this.#source() : this.#source;
       const { database, collection } = this.#names;
       this.#open = { client, counts: client.db(database).collection(collection, READ_LATEST) };
+      for (const event of HEARTBEAT_EVENTS) client.on(event, this.#recordHeartbeat);
     }
 
     // The driver connects by itself, but never tries again if that fails. While it is connected, this does nothing.

@@ -1,0 +1,100 @@
+// An adapter gets a signal for a call that the store gives up, and can report that its database is throttling.
+
+import assert from "node:assert/strict";
+import { fixedWindow } from "tidegate";
+import type { KeyValueDatabase } from "tidegate/key-value";
+import { eventually } from "tidegate-test-support/eventually";
+import { createMapDatabase } from "tidegate-test-support/map-database";
+import { test } from "vitest";
+import { CENTURY, openNode, REQUEST, remainingOf } from "./support.ts";
+
+const POLICY = {
+  limits: [fixedWindow({ limit: 100, window: CENTURY })],
+  onStoreFailure: "allow",
+} as const;
+const THROTTLED = new Error("throttled");
+
+/** Returns a database that throttles the next `throttles.get` reads and `throttles.compareAndSet` writes. */
+function createThrottling() {
+  const map = createMapDatabase();
+  const throttles = { get: 0, compareAndSet: 0 };
+  const database: KeyValueDatabase = {
+    get: (key) => (throttles.get-- > 0 ? Promise.reject(THROTTLED) : map.get(key)),
+    compareAndSet: (key, change) =>
+      throttles.compareAndSet-- > 0 ? Promise.reject(THROTTLED) : map.compareAndSet(key, change),
+    isOverload: (error) => error === THROTTLED,
+  };
+  return { database, throttles };
+}
+
+test("only the signal of a call without an answer aborts", { tags: "long" }, async () => {
+  const map = createMapDatabase();
+  const signals: AbortSignal[] = [];
+  const node = openNode(
+    {
+      get(key, signal) {
+        signals.push(signal!);
+        return map.get(key);
+      },
+      compareAndSet(_key, _change, signal) {
+        signals.push(signal!);
+        return new Promise(() => {});
+      },
+    },
+    POLICY,
+  );
+
+  assert.equal((await node.check(REQUEST)).source, "fail-open");
+
+  const [read, write] = signals;
+  await eventually(() => assert.match(write!.reason.message, /no answer within 1000 ms/));
+  assert.equal(read!.aborted, false);
+});
+
+test("a check waits through throttled reads and writes, and counts once", async () => {
+  const { database, throttles } = createThrottling();
+  const node = openNode(database, POLICY);
+  Object.assign(throttles, { get: 2, compareAndSet: 2 });
+
+  assert.partialDeepStrictEqual(await node.check(REQUEST), { source: "store", remaining: 99 });
+  assert.equal(await remainingOf(node), 99);
+  assert.deepEqual(node.warnings, []);
+});
+
+test("a ping succeeds while writes are throttled", async () => {
+  const { database, throttles } = createThrottling();
+  throttles.compareAndSet = Number.POSITIVE_INFINITY;
+
+  await assert.doesNotReject(openNode(database, POLICY).ping());
+});
+
+for (const operation of ["get", "compareAndSet"] as const) {
+  test(`if ${operation}() stays throttled, checks are denied as overload, and cost nothing`, {
+    tags: "long",
+  }, async () => {
+    const { database, throttles } = createThrottling();
+    const node = openNode(database, POLICY);
+    throttles[operation] = Number.POSITIVE_INFINITY;
+
+    // The later checks queue behind the first, and are still waiting when that ends.
+    const checks = [node.check(REQUEST)];
+    const secondAt = performance.now() + 1_500;
+    await eventually(() => assert.ok(performance.now() > secondAt));
+    checks.push(node.check(REQUEST));
+
+    for (const decision of await Promise.all(checks)) {
+      assert.partialDeepStrictEqual(decision, { allowed: false, source: "overload" });
+    }
+    throttles[operation] = 0;
+    assert.equal(await remainingOf(node), 100);
+    assert.ok(!node.warnings.some(({ code }) => code === "TIDEGATE_STORE_UNAVAILABLE"));
+  });
+}
+
+test("the store does not close an adapter of the application", async () => {
+  const close = () => assert.fail("closed");
+  const node = openNode(Object.assign(createMapDatabase(), { close }), POLICY);
+  await node.check(REQUEST);
+
+  await assert.doesNotReject(node.close());
+});
