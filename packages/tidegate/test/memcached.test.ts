@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
-import { setImmediate as nextTick } from "node:timers/promises";
 import { memcachedStore } from "tidegate/memcached";
 import { onTestFinished, test } from "vitest";
 import { MemcachedConnection } from "../src/stores/key-value/adapters/memcached-connection.ts";
@@ -15,7 +14,7 @@ async function connectTo(replies: string): Promise<MemcachedConnection> {
     await once(socket, "data");
     for (const character of replies) {
       socket.write(character);
-      await nextTick();
+      await new Promise(setImmediate);
     }
   });
   await once(server.listen(0, "127.0.0.1"), "listening");

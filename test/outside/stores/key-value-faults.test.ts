@@ -2,7 +2,6 @@
 // function is the cell in docs/store-faults.md for a fault whose rule does not apply. The tests of a database share one
 // server. Each has a table and a user of its own, and connects through a fault proxy.
 
-import { setImmediate as nextTick } from "node:timers/promises";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { beforeAll, describe } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
@@ -65,7 +64,6 @@ const COMMON_CAUSES = {
     async () => {
       proxy.disconnect();
       await new Promise<void>((resolve) => systemTimer.after(50, resolve));
-      await nextTick();
     },
   paused: "**a write fails**",
   locked: "see keyValueStore",
