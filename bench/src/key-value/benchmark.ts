@@ -70,9 +70,10 @@ function toSection(database: DatabaseName, ours: Rounds, theirs: Rounds): Sectio
     } as const;
   });
 
+  const driver = database === "memcached" ? "The driver of rate-limiter-flexible" : "The driver";
   return {
     title: DATABASES[database],
-    how: `${database === "memcached" ? "The driver of rate-limiter-flexible" : "The driver"} is ${DRIVERS[database].replace("@", " ")}.`,
+    how: `${driver} is ${DRIVERS[database].replace("@", " ")}.`,
     valuesTitle: "Tidegate's time ÷ the other's",
     measurements,
     bounds: WORKLOADS.map(({ title, targets }) => ({

@@ -26,8 +26,8 @@ const URL_FORM = {
 
 /**
  * Creates a store in Memcached, with one connection of its own. Limiters with the same server and policies share
- * counts. Its policies have the defaults `timeout: "250ms"` and `onStoreFailure: "local"`. Keep no quotas there, because
- * Memcached loses counts when it restarts or its memory is full.
+ * counts. Its policies have the defaults `timeout: "250ms"` and `onStoreFailure: "local"`. Keep no quotas there,
+ * because Memcached loses counts when it restarts or its memory is full.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const store = memcachedStore({ url: process.env.MEMCACHED_URL });

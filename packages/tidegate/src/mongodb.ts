@@ -21,7 +21,7 @@ import { CONNECT_LIMIT_MS } from "./stores/key-value/database-client.ts";
 
 /** Options of the MongoDB store: a `url` or a `client`. */
 export interface MongodbStoreOptions extends KeyValueStoreOptions {
-  /** Such as "mongodb://user:password@host/database". The store opens a client of its own with the package `mongodb`. */
+  /** Such as "mongodb://user:password@host/database". The store opens its own client with the package `mongodb`. */
   readonly url?: string | undefined;
   /** A `MongoClient`, which you close yourself. With Mongoose, pass `connection.getClient()`. */
   readonly client?: { db(name?: string): unknown; connect(): Promise<unknown> } | undefined;

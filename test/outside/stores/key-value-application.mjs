@@ -1,6 +1,6 @@
-// An application on the packed library. key-value.test.ts copies it into a project. Its arguments are an entry point and
-// the options of its store, or none for the adapter in database.mjs. Each line of its input is an order as JSON, which
-// it answers with a line of decisions.
+// An application on the packed library. key-value.test.ts copies it into a project. Its arguments are an entry point
+// and the options of its store, or none for the adapter in database.mjs. Each line of its input is an order as JSON,
+// which it answers with a line of decisions.
 
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";

@@ -219,18 +219,18 @@ function testDynamodb(): void {
 
   async function start(context: Scope) {
     const table = nextName();
-    const front = await startDynamodbFront(server.url, context);
-    const adapter = project.openAdapter("dynamodb", { url: front.url, table });
+    const adapter = project.openAdapter("dynamodb", { url: server.url, table });
     await adapter.get("creates-the-table").finally(() => adapter.close());
-    front.timeToLive.set(table, "expiresAt");
 
     const optionsAt = (address: string) => ({ url: `http://${address}`, table });
-    return { ...(await startSite(context, "dynamodb", front.port, optionsAt)), front };
+    return { ...(await startSite(context, "dynamodb", server.port, optionsAt)), context };
   }
 
   const failing =
     (error: string, operations: RegExp) =>
-    ({ front }: Awaited<ReturnType<typeof start>>) => {
+    async ({ proxy, context }: Awaited<ReturnType<typeof start>>) => {
+      const front = await startDynamodbFront(server.url, context);
+      proxy.leadTo(front.port);
       front.refuse = (operation) => (operations.test(operation) ? error : undefined);
       return { reason: new RegExp(error), repair: () => Object.assign(front, { refuse() {} }) };
     };

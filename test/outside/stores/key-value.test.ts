@@ -1,5 +1,5 @@
-// Runs the built-in adapters against real MySQL, MariaDB, MongoDB and Memcached servers, and against dynalite, a stand-in
-// for DynamoDB. The stores come from the packed library.
+// Runs the built-in adapters against real MySQL, MariaDB, MongoDB and Memcached servers, and against dynalite, a
+// stand-in for DynamoDB. The stores come from the packed library.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";

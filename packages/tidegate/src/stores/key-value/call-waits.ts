@@ -4,6 +4,7 @@
 
 import { POSTPONED } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
+import type { Part } from "../../ports/store.ts";
 import { MAX_QUEUE_MS } from "../../ports/timer.ts";
 import type { QueuedCall, RowCall } from "../rows/row-calls.ts";
 import type { Contention } from "./contention.ts";
@@ -24,9 +25,33 @@ interface WaitSources {
 
 export class CallWaits {
   readonly #sources: WaitSources;
+  /** The deadlines of the calls that were handed back, by their first part. */
+  readonly #earlierDeadlines = new WeakMap<Part, number>();
 
   constructor(sources: WaitSources) {
     this.#sources = sources;
+  }
+
+  /**
+   * Begins the wait of a call. If it was handed back before, it keeps its first deadline, because its caller does.
+   * @param part its first part, which is the same object if the limiter sends the call again.
+   */
+  begin({ call, resolve, reject }: Omit<QueuedCall, "since">, part: Part | undefined): WaitingCall {
+    const since = this.#sources.clock.steady();
+    if (part === undefined) return { call, since, maxQueueMs: undefined, resolve, reject };
+
+    const leftUs = (this.#earlierDeadlines.get(part) ?? since) - since;
+    const waiting: WaitingCall = {
+      call,
+      since,
+      maxQueueMs: leftUs > 0 ? leftUs / 1_000 : part.maxQueueMs,
+      resolve,
+      reject: (error) => {
+        if (error === POSTPONED) this.#earlierDeadlines.set(part, this.#deadlineOf(waiting));
+        reject(error);
+      },
+    };
+    return waiting;
   }
 
   /** Returns the share of its timeout that a call has used up. */
@@ -42,10 +67,12 @@ export class CallWaits {
     if (this.usedShare(waiting) <= 1) return false;
 
     const { clock, contention, patienceMs } = this.#sources;
-    const startedAt = this.#startOf(waiting);
-    const timeoutAt = startedAt + 1_000 * patienceMs(waiting.call);
-    const deadline = startedAt + 1_000 * (waiting.maxQueueMs ?? MAX_QUEUE_MS);
-    return !contention.hasLastedSince(timeoutAt) || clock.steady() > deadline;
+    const timeoutAt = this.#startOf(waiting) + 1_000 * patienceMs(waiting.call);
+    return !contention.hasLastedSince(timeoutAt) || clock.steady() > this.#deadlineOf(waiting);
+  }
+
+  #deadlineOf(waiting: WaitingCall): number {
+    return this.#startOf(waiting) + 1_000 * (waiting.maxQueueMs ?? MAX_QUEUE_MS);
   }
 
   /** A caller's timeout does not include the wait for a connection. */

@@ -6,7 +6,7 @@
 //
 // A guess may replace the first read. Calls that arrive during a read join the batch.
 
-import { copyAsNotRun, isUnavailable, OVERLOADED } from "../../errors.ts";
+import { copyAsNotRun, isUnavailable, OVERLOADED, wasNotRun } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import type { CountFeed } from "../../ports/count-feed.ts";
 import { RowBatch } from "../rows/row-batch.ts";
@@ -95,7 +95,9 @@ export class KeyCommit {
         answerCall(queued, results[index]!, counts);
       return true;
     } catch (error) {
-      const notRun = isUnavailable(error) && error !== OVERLOADED ? copyAsNotRun(error) : error;
+      // A copy of the error of overload, or of a damaged key, would count as an outage of the whole store.
+      const isOutage = isUnavailable(error) && error !== OVERLOADED && !wasNotRun(error);
+      const notRun = isOutage ? copyAsNotRun(error) : error;
       for (const queued of this.#batch)
         queued.reject(this.#unconfirmed.includes(queued) ? error : notRun);
       // If the key hangs while others are busy, calls that were handed back would return until their deadline.

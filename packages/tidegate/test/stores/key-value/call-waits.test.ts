@@ -5,7 +5,10 @@ import { fixedWindow } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { createMapDatabase } from "tidegate-test-support/map-database";
 import { test } from "vitest";
+import { POSTPONED } from "../../../src/errors.ts";
+import type { Part } from "../../../src/ports/store.ts";
 import { systemTimer } from "../../../src/runtime/system.ts";
+import { CallWaits } from "../../../src/stores/key-value/call-waits.ts";
 import { CENTURY, openNode, REQUEST } from "./support.ts";
 
 const policy = { limits: [fixedWindow({ limit: 1_000, window: CENTURY })], timeout: "100ms" };
@@ -49,3 +52,25 @@ test("a small pool that keeps answering is no outage", () =>
 
     for (const { source } of await Promise.all(checks)) assert.equal(source, "store");
   }));
+
+test("a call that is handed back and sent again keeps the deadline of its caller", () => {
+  let nowMs = 0;
+  const waits = new CallWaits({
+    clock: { steady: () => 1_000 * nowMs },
+    database: { openedAt: 0 },
+    contention: { hasLastedSince: () => true },
+    patienceMs: () => 100,
+  } as never);
+  const part = { maxQueueMs: 500 } as Part;
+  const send = () => waits.begin({ call: {}, resolve() {}, reject() {} } as never, part);
+
+  const first = send();
+  nowMs = 300;
+  first.reject(POSTPONED);
+  const second = send();
+
+  nowMs = 499;
+  assert.equal(waits.isLate(second), false);
+  nowMs = 501;
+  assert.equal(waits.isLate(second), true);
+});

@@ -98,3 +98,15 @@ test("the store does not close an adapter of the application", async () => {
 
   await assert.doesNotReject(node.close());
 });
+
+test("a damaged key does not open the circuit, however often it is read", async () => {
+  const map = createMapDatabase();
+  const node = openNode(map, POLICY);
+  await node.check(REQUEST);
+  for (const key of map.entries.keys()) map.entries.set(key, { value: "damaged" });
+
+  for (let count = 0; count < 10; count += 1) await node.peek(REQUEST);
+
+  assert.ok(!node.warnings.some(({ code }) => code === "TIDEGATE_STORE_UNAVAILABLE"));
+  assert.equal((await node.check({ policy: "api", key: "bob" })).source, "store");
+});

@@ -145,7 +145,7 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
       const hasIndex = indexes.some(
         ({ key, expireAfterSeconds }) => "expiresAt" in key && expireAfterSeconds !== undefined,
       );
-      if (!hasIndex) await counts.createIndex({ expiresAt: 1 }, { expireAfterSeconds: 0, signal });
+      if (!hasIndex) await counts.createIndex({ expiresAt: 1 }, { expireAfterSeconds: 0 });
       return INDEX_CHECK_SECONDS;
     } catch (error) {
       if (asRecord(error).code !== ERROR_CODE.unauthorized) throw error;

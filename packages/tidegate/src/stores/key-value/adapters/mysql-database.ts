@@ -111,7 +111,7 @@ export class MysqlDatabase implements BuiltInDatabase {
     return this.#pool.execute(sql, values, signal);
   }
 
-  /** Deletes expired rows. If more are left, the next write starts the next sweep, so sweeps keep up with any traffic. */
+  /** Deletes expired rows. If more are left, the next write starts the next sweep, so that sweeps keep up. */
   async #sweep(signal: AbortSignal): Promise<number> {
     try {
       const { affectedRows } = (await this.#pool.execute(
