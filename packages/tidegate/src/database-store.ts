@@ -38,7 +38,7 @@ export function createDatabaseStore(
   options: KeyValueStoreOptions,
   { name, builtIn }: DatabaseKind,
 ): Store {
-  const maxValueBytes = readMaxValueBytes(options, builtIn?.maxValueBytes);
+  const maxValueBytes = readMaxValueBytes(options, builtIn?.longestValueBytes);
   rejectWorker();
 
   const remote = new KeyValueStore(database, {

@@ -33,30 +33,31 @@ async function startProxy(scope: Scope, server: DatabaseServer) {
   return { proxy, url: server.url.replace(`${server.port}`, `${proxy.port}`) };
 }
 
-/** Fills the driver's pool. */
-const takeMany = (node: Node) =>
-  Promise.all(Array.from({ length: 64 }, () => node.take(crypto.randomUUID())));
+/** By default, it fills the driver's pool. */
+const takeMany = (node: Node, length = 64) =>
+  Promise.all(Array.from({ length }, () => node.take(crypto.randomUUID())));
 
 /** The tests of each database with a driver. */
 function testPool(entryPoint: keyof typeof URLS, getServer: () => DatabaseServer): void {
-  test("after a silent failover under load, the store is back within seconds", async (context) => {
-    const { proxy, url } = await startProxy(context, getServer());
-    const node = open(context, entryPoint, { url });
-    await node.ready();
-    await eventually(async () =>
-      assert.deepEqual(new Set(await takeMany(node)), new Set(["store"])),
-    );
+  for (const checks of [1, 64]) {
+    test(`after a silent failover, the store is back within seconds: ${checks} at once`, async (context) => {
+      const toOldPrimary = await startProxy(context, getServer());
+      const { proxy, url } = await startProxy(context, getServer());
+      proxy.leadTo(toOldPrimary.proxy.port);
+      const node = open(context, entryPoint, { url });
+      await node.ready();
+      await takeMany(node);
 
-    // The open connections stay silent for good, and new ones reach a healthy server.
-    await proxy.turn({ kind: "drop", percent: 100 });
-    assert.deepEqual(new Set(await takeMany(node)), new Set(["fail-open"]));
-    await proxy.turn({ kind: "pass" });
+      // The open connections stay silent for good, and new ones reach a healthy server.
+      await toOldPrimary.proxy.turn({ kind: "drop", percent: 100 });
+      proxy.leadTo(getServer().port);
+      assert.ok((await takeMany(node, checks)).includes("fail-open"));
 
-    await eventually(
-      async () => assert.deepEqual(new Set(await takeMany(node)), new Set(["store"])),
-      15_000,
-    );
-  });
+      const isBack = async () =>
+        assert.deepEqual(new Set(await takeMany(node, checks)), new Set(["store"]));
+      await eventually(isBack, 15_000);
+    });
+  }
 
   test("its connections close with the last limiter, and open again for the next", async (context) => {
     const { proxy, url } = await startProxy(context, getServer());

@@ -125,7 +125,7 @@ async function serveSql(command: Command, require: NodeJS.Require, scope: Scope)
     `--port=${port}`,
     "--bind-address=127.0.0.1",
     "--socket=socket",
-    "--max-connections=500",
+    "--max-connections=3000",
   ];
   const root = `mysql://root@127.0.0.1:${port}`;
 

@@ -130,7 +130,7 @@ function testServer(name: ServerName, entryPoint: EntryPoint): void {
     const adapter = project.openAdapter(entryPoint, { url: server.url, table: "tested" });
     context.onTestFinished(() => adapter.close());
     // MariaDB accepts 16 MB in a statement by default, and a write has two values.
-    await testDatabase(adapter, { maxValueBytes: Math.min(adapter.maxValueBytes, 8_000_000) });
+    await testDatabase(adapter, { maxValueBytes: Math.min(adapter.longestValueBytes, 8_000_000) });
   });
 
   describe("with patience", () => {

@@ -7,7 +7,7 @@ export interface BuiltInDatabase<Version = unknown> extends KeyValueDatabase<Ver
   /** For warnings, such as "MySQL". */
   readonly name: string;
   /** The upper bound of the option `maxValueBytes`. */
-  readonly maxValueBytes: number;
+  readonly longestValueBytes: number;
   /** The application's client. Undefined if the adapter opens its own. */
   readonly client: object | undefined;
   /** Undefined if the database deletes expired keys without any help. */

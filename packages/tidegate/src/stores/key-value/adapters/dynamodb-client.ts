@@ -36,6 +36,8 @@ export class DynamodbClient {
   readonly #source: DriverClient | (() => DriverClient);
   readonly #commands: Commands;
   #ownClient: DriverClient | undefined;
+  /** How often the sockets of that client were dropped. */
+  #drops = 0;
 
   /** @param source the application's client, or a function that creates one for the store. */
   constructor(source: DriverClient | (() => DriverClient), commands: Commands) {
@@ -45,19 +47,35 @@ export class DynamodbClient {
   }
 
   /** @throws ThrottledError at once. The SDK's own back-off is longer than the time limit of a call. */
-  send(
+  async send(
     operation: Operation,
     input: object,
     abortSignal: AbortSignal | undefined,
   ): Promise<unknown> {
     const command = new this.#commands[operation](input);
     command.middlewareStack.add(reportThrottling, BELOW_RETRIES);
-    return this.#open().send(command, { abortSignal });
+
+    const dropsBefore = this.#drops;
+    try {
+      return await this.#open().send(command, { abortSignal });
+    } catch (error) {
+      if (abortSignal?.aborted && dropsBefore === this.#drops) this.#dropSockets();
+      throw error;
+    }
   }
 
   close(): void {
     this.#ownClient?.destroy();
     this.#ownClient = undefined;
+  }
+
+  /**
+   * After a failover, up to 50 idle sockets lead nowhere, and each would fail a call. The client stays usable, and
+   * repeats the commands that were in flight.
+   */
+  #dropSockets(): void {
+    this.#drops += 1;
+    this.#ownClient?.destroy();
   }
 
   #open(): DriverClient {

@@ -39,7 +39,7 @@ interface DescribeTimeToLiveOutput {
 export class DynamodbDatabase implements BuiltInDatabase {
   readonly name = "DynamoDB";
   /** An item has at most 400 KiB. */
-  readonly maxValueBytes = 400_000;
+  readonly longestValueBytes = 400_000;
   readonly client: object | undefined;
   readonly expiry = new ExpiryTask((signal) => this.#ensureTimeToLive(signal));
   readonly #client: DynamodbClient;

@@ -20,7 +20,7 @@ const NO_EXPIRY = 0;
 export class MemcachedDatabase implements BuiltInDatabase<Version> {
   readonly name = "Memcached";
   /** By default, an item has at most 1 MiB. */
-  readonly maxValueBytes = 1_000_000;
+  readonly longestValueBytes = 1_000_000;
   readonly client = undefined;
   readonly expiry = undefined;
   readonly #server: Server;

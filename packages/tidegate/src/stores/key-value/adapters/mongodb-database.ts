@@ -51,7 +51,7 @@ const INDEX_CHECK_SECONDS = 3_600;
 export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
   readonly name = "MongoDB";
   /** A write has the old and the new value, and a command at most 16 MiB. */
-  readonly maxValueBytes = 8_000_000;
+  readonly longestValueBytes = 8_000_000;
   readonly client: DriverClient | undefined;
   readonly expiry = new ExpiryTask((signal) => this.#ensureIndex(signal));
   connectionProblem: string | undefined;

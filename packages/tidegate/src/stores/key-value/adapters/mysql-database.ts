@@ -41,7 +41,7 @@ export function defineTable(table: string): string {
 
 export class MysqlDatabase implements BuiltInDatabase {
   readonly name = "MySQL";
-  readonly maxValueBytes = 16_000_000;
+  readonly longestValueBytes = 16_000_000;
   readonly client: object | undefined;
   readonly expiry = new ExpiryTask((signal) => this.#sweep(signal));
   readonly #pool: MysqlPool;
