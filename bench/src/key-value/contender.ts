@@ -29,12 +29,14 @@ const WARM_UP_IN_FLIGHT = 8;
 const require = createRequire(`${project}/package.json`);
 /** By its path, because the export condition of this process would lead to the sources. */
 const loadPacked = (file: string) => require(`./node_modules/tidegate/dist/${file}.js`);
-const client = name === "Tidegate" ? undefined : connect(databaseName, url, require);
+const client = connect(databaseName, url, require);
+/** memcachedStore() takes no client. */
+const storeOptions = databaseName === "memcached" ? { url } : { client };
 
 async function withTidegate(): Promise<Check> {
   const { createLimiter, fixedWindow }: typeof import("tidegate") = loadPacked("index");
   const limiter = createLimiter({
-    store: loadPacked(databaseName)[`${databaseName}Store`]({ url }),
+    store: loadPacked(databaseName)[`${databaseName}Store`](storeOptions),
     policies: patient({ api: { limits: [fixedWindow({ limit: LIMIT, window: "1d" })] } }),
   });
   return async (key) => requireAllowed(await limiter.check({ policy: "api", key }));
