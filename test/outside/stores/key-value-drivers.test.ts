@@ -45,17 +45,16 @@ function testPool(entryPoint: keyof typeof URLS, getServer: () => DatabaseServer
       const { proxy, url } = await startProxy(context, getServer());
       proxy.leadTo(toOldPrimary.proxy.port);
       const node = open(context, entryPoint, { url });
-      await node.ready();
-      await takeMany(node);
+      const decidesAll = (length: number) => async () =>
+        assert.deepEqual(new Set(await takeMany(node, length)), new Set(["store"]));
+      await eventually(decidesAll(64));
 
       // The open connections stay silent for good, and new ones reach a healthy server.
       await toOldPrimary.proxy.turn({ kind: "drop", percent: 100 });
       proxy.leadTo(getServer().port);
       assert.ok((await takeMany(node, checks)).includes("fail-open"));
 
-      const isBack = async () =>
-        assert.deepEqual(new Set(await takeMany(node, checks)), new Set(["store"]));
-      await eventually(isBack, 15_000);
+      await eventually(decidesAll(checks), 15_000);
     });
   }
 

@@ -66,6 +66,8 @@ const COMMON_CAUSES = {
       await new Promise<void>((resolve) => systemTimer.after(50, resolve));
     },
   paused: "**a write fails**",
+  // As for keyValueStore, the database is near. The page names the gap with a distant one.
+  withinLimit: ({ bypass }) => bypass(),
   locked: "see keyValueStore",
   stuck: "no locks",
   emptied: NO_WARNING,
