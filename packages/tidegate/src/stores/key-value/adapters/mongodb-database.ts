@@ -1,9 +1,7 @@
 // The adapter for MongoDB. A write compares the whole value, and a TTL index deletes expired documents.
 
 import { messageOf } from "../../../platform/message-of.ts";
-import { SECOND_US } from "../../../platform/time-units.ts";
 import { asRecord } from "../../../platform/untyped.ts";
-import { createSystemClock } from "../../../runtime/system-clock.ts";
 import type { BuiltInDatabase } from "../built-in-database.ts";
 import type { Change, Entry } from "../database.ts";
 import { ExpiryProblem, ExpiryTask } from "../expiry-task.ts";
@@ -27,7 +25,7 @@ interface DriverCollection {
     filter: object,
     update: object,
     options: object,
-  ): Promise<{ matchedCount: number; upsertedCount: number }>;
+  ): Promise<{ modifiedCount: number; upsertedCount: number }>;
   indexes(options: object): Promise<{ key: object; expireAfterSeconds?: number }[]>;
   createIndex(key: object, options: object): Promise<unknown>;
 }
@@ -37,18 +35,15 @@ interface Names {
   readonly collection: string;
 }
 
-/** The version of an entry that we have written: it does not expire before this second of our own clock. */
-type KeptUntil = number;
-
 /** Whatever the URL says. Under the read concern "majority", even the primary returns values that are out of date. */
 const READ_LATEST = { readPreference: "primary", readConcern: { level: "local" } };
 const HEARTBEAT_EVENTS = ["serverHeartbeatFailed", "serverHeartbeatSucceeded"];
 const ERROR_CODE = { unauthorized: 13, duplicateKey: 11_000 } as const;
-/** A document is kept this much longer than it must be, so that most writes can leave its expiry as it is. */
-const EXTRA_SECONDS = 60;
+/** An expiry is rounded up to this, so that most writes leave the TTL index as it is. */
+const EXPIRY_STEP_MS = 60_000;
 const INDEX_CHECK_SECONDS = 3_600;
 
-export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
+export class MongodbDatabase implements BuiltInDatabase {
   readonly name = "MongoDB";
   /** A write has the old and the new value, and a command at most 16 MiB. */
   readonly longestValueBytes = 8_000_000;
@@ -57,7 +52,6 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
   connectionProblem: string | undefined;
   readonly #source: DriverClient | (() => DriverClient);
   readonly #names: Names;
-  readonly #clock = createSystemClock();
   #open: { readonly client: DriverClient; readonly counts: DriverCollection } | undefined;
 
   /** @param source the application's client, or a function that creates one for the store. */
@@ -67,32 +61,25 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
     this.#names = names;
   }
 
-  async get(key: string, signal?: AbortSignal): Promise<Entry<KeptUntil> | undefined> {
+  async get(key: string, signal?: AbortSignal): Promise<Entry | undefined> {
     const counts = await this.#connect();
     const document = await counts.findOne({ _id: key }, { signal });
     return document ? { value: document.value } : undefined;
   }
 
-  async compareAndSet(
-    key: string,
-    change: Change<KeptUntil>,
-    signal?: AbortSignal,
-  ): Promise<Entry<KeptUntil> | false> {
-    const { expected, value } = change;
-    const filter = { _id: key, value: expected?.value ?? { $exists: false } };
-    const { update, keptUntil } = this.#planUpdate(change);
-
+  async compareAndSet(key: string, change: Change, signal?: AbortSignal): Promise<Entry | false> {
+    const { filter, update, upsert } = planUpdate(key, change);
     const counts = await this.#connect();
     try {
-      const result = await counts.updateOne(filter, update, { upsert: !expected, signal });
-      if (result.matchedCount + result.upsertedCount !== 1) return false;
+      const result = await counts.updateOne(filter, update, { upsert, signal });
+      if (result.modifiedCount + result.upsertedCount !== 1) return false;
     } catch (error) {
       if (asRecord(error).code === ERROR_CODE.duplicateKey) return false;
       throw error;
     }
 
     this.expiry.startIfDue();
-    return { value, version: keptUntil };
+    return { value: change.value };
   }
 
   async close(): Promise<void> {
@@ -107,21 +94,6 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
   readonly #recordHeartbeat = ({ failure }: Heartbeat): void => {
     this.connectionProblem = failure?.message;
   };
-
-  /**
-   * Only a pipeline can read the server's clock. Together with the change of the TTL index, it takes the server much
-   * longer than a plain $set. So a write sets the expiry only if the present one may be too early.
-   */
-  #planUpdate({ expected, value, ttlSeconds }: Change<KeptUntil>) {
-    const neededUntil = this.#clock.now() / SECOND_US + ttlSeconds;
-    if (expected?.version !== undefined && expected.version >= neededUntil) {
-      return { update: { $set: { value } }, keptUntil: expected.version };
-    }
-
-    const expiresAt = { $add: ["$$NOW", 1_000 * (ttlSeconds + EXTRA_SECONDS)] };
-    const update = [{ $set: { value: { $literal: value }, expiresAt } }];
-    return { update, keptUntil: neededUntil + EXTRA_SECONDS };
-  }
 
   async #connect(): Promise<DriverCollection> {
     if (this.#open === undefined) {
@@ -157,4 +129,22 @@ export class MongodbDatabase implements BuiltInDatabase<KeptUntil> {
       );
     }
   }
+}
+
+/** The update is a pipeline, because only that can read the server's clock. */
+function planUpdate(key: string, { expected, value, ttlSeconds }: Change) {
+  const neededUntil = { $add: [{ $toLong: "$$NOW" }, 1_000 * ttlSeconds] };
+  const steps = { $ceil: { $divide: [neededUntil, EXPIRY_STEP_MS] } };
+  const expiresAt = { $toDate: { $multiply: [steps, EXPIRY_STEP_MS] } };
+  const document = { _id: "$_id", value: { $literal: value }, expiresAt };
+
+  if (expected === undefined) {
+    const filter = { _id: key, value: { $exists: false } };
+    return { filter, update: [{ $replaceWith: document }], upsert: true };
+  }
+
+  // The pipeline compares the value, because a filter with only the _id saves the server a third of its time.
+  const isExpected = { $eq: ["$value", { $literal: expected.value }] };
+  const update = [{ $replaceWith: { $cond: [isExpected, document, "$$ROOT"] } }];
+  return { filter: { _id: key }, update, upsert: false };
 }
