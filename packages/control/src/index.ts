@@ -27,12 +27,15 @@ export { Delivery } from "./changes/delivery.ts";
 export { editsBetween } from "./changes/diff-policies.ts";
 export {
   digestOf,
+  type FilePolicy,
+  indexPolicy,
   NO_POLICIES,
   type PolicySource,
   type PublishedPolicy,
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export {
+  byPrecedence,
   findReplacedLayer,
   isBlock,
   isBlockedInFileSince,

@@ -56,7 +56,7 @@ export {
 
 // The keys and the other fields of requests, with their bounds.
 
-export { countedKey, ownCopy } from "../policy/counted-key.ts";
+export { countedKey, isHash, ownCopy } from "../policy/counted-key.ts";
 export type { ReserveHints, WaiterHint } from "../policy/hints.ts";
 export {
   MAX_ID_LENGTH,
@@ -110,5 +110,6 @@ export { readShare } from "../policy/thresholds.ts";
 
 export { isBlocked } from "../decisions/decision.ts";
 export { SOURCE_INDEX, SOURCES } from "../decisions/sources.ts";
+export { isAddressRange } from "../options/range-notation.ts";
 export { type CountedFeature, type CounterName, listCounters } from "../ports/counters.ts";
 export { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";

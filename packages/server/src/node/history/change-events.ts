@@ -14,8 +14,9 @@ export function* changesIn(
 ): Steps<HistoryEvent[]> {
   const events: HistoryEvent[] = [];
   for (let index = changes.length - 1; index >= 0 && events.length < MAX_CHANGES; index -= 1) {
-    const { at, policy, key, summary, author, revision } = changes[index]!;
-    if (at >= from && at < to && isShown(policy)) {
+    const { at, kind, policy, key, summary, author, revision } = changes[index]!;
+    // Each node records its reloads in the history itself.
+    if (kind !== "reload" && at >= from && at < to && isShown(policy)) {
       const keyName = showsKeys ? key : "a key";
       const target = key === undefined ? policy : `${keyName} in ${policy}`;
       const text = `User ${author} changed ${target}: ${summary} (#${revision}).`;

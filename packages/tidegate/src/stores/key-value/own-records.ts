@@ -12,7 +12,6 @@
 // light and be settled again. A mark is a row of the value, which older versions keep without reading it.
 
 import { SECOND_US } from "../../platform/time-units.ts";
-import type { RecordStatus } from "../memory/recorded-answers.ts";
 import { isRecordRow, listRows, type RowCall, type RowChange } from "../rows/row-calls.ts";
 import { decodePage } from "../rows/row-format.ts";
 import { isLive, measureRows, type StoredValue } from "./stored-value.ts";
@@ -136,7 +135,7 @@ function listGeneratedRecords(calls: readonly RowCall[]): Set<string> {
   return new Set(rows.map(({ name }) => name).filter(isRecordRow));
 }
 
-function readStatus({ text }: RowChange): RecordStatus | undefined {
+function readStatus({ text }: RowChange): string | undefined {
   const [row] = decodePage(text, new Map()).rows;
   return row?.kind === "record" ? row.record?.status : undefined;
 }
