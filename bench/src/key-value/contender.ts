@@ -23,8 +23,7 @@ const [name, databaseName, project, url, serverPid] = process.argv.slice(2) as [
 ];
 /** Large enough that nothing is denied. */
 const LIMIT = chooseLimit(1_000_000_000);
-/** Until then, the compiler's threads take a large part of the processor time. */
-const WARM_UP_CHECKS = 15_000;
+const WARM_UP_CHECKS = 3_000;
 const WARM_UP_IN_FLIGHT = 8;
 
 const require = createRequire(`${project}/package.json`);
