@@ -8,7 +8,7 @@ import { configure, hour, keyOf, SLOW, serve } from "./support.ts";
 const KINDS = [
   {
     name: "plans",
-    stated: 46_000,
+    stated: 53_000,
     create: (index: number) => ({ key: keyOf(index), plan: "pro" }),
   },
   {
@@ -56,12 +56,12 @@ test(
     await service.drain();
 
     await assert.rejects(
-      serve(t, 100, yaml),
+      serve(t, 128, yaml),
       /is intact, but its changes need more memory .*size=\d+/,
     );
 
     // This heap is just above the bound for a start.
-    const restarted = await serve(t, 128, yaml);
+    const restarted = await serve(t, 142, yaml);
     assert.deepEqual(
       [await restarted.limitOf(keyOf(0)), await restarted.limitOf(keyOf(49_999))],
       [100, 50_099],

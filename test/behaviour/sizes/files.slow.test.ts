@@ -94,7 +94,7 @@ const YAML_FILES = {
 
 test.for([
   { kind: "plans", valid: 100_000, tooMany: 110_000 },
-  { kind: "limits", valid: 35_000, tooMany: 40_000 },
+  { kind: "limits", valid: 25_000, tooMany: 35_000 },
   { kind: "policies", valid: 13_000, tooMany: 14_000 },
 ] as const)(
   "YAML with $valid $kind is valid, and with $tooMany it is rejected",

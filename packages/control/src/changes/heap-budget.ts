@@ -14,7 +14,7 @@ const RESERVED_SHARE = 1 / 4;
 /** During a reload, there are the old policies, the new ones, and the written form of those from the start. */
 const FILE_FACTOR = 2.75;
 /** While a policy is built anew, the effects of its changes exist twice. */
-const CHANGES_FACTOR = 1.5;
+const CHANGES_FACTOR = 1.3;
 /** Changes leave a tenth of the working room, so that the file can still grow. */
 const CHANGES_SHARE = 0.9;
 /** A large file must not keep out all changes. */

@@ -11,8 +11,8 @@ const LIST_BYTES = 1_500;
 const LIMIT_BYTES = 650;
 /** An override in the table of its policy, without its key and its limits. */
 export const OVERRIDE_BYTES = 304;
-/** What an override with limits needs to compile them again. */
-const EFFECT_BYTES = 200;
+/** What an override with limits needs to compile them again, and its share of the cache of compiled ones. */
+const EFFECT_BYTES = 500;
 /** A change in the log, beside its JSON. */
 export const CHANGE_BYTES = 280;
 /** The factor from the JSON of a policy to its compiled form. */
@@ -36,7 +36,6 @@ function weighList(limits: readonly Limit[]): number {
   return LIST_BYTES + LIMIT_BYTES * limits.length;
 }
 
-/** The compiled form of its limits is left out, because the library keeps that in a cache of fixed size. */
 function weighOverride({ limits }: Pick<OverrideOptions, "limits">): number {
   if (limits === undefined) return OVERRIDE_BYTES;
   return OVERRIDE_BYTES + EFFECT_BYTES + LIMIT_BYTES * limits.length;

@@ -4,11 +4,12 @@ import type { AnyStore } from "tidegate/internal";
 import { reasonOf } from "tidegate/internal/options";
 import { unwrapStore } from "tidegate/internal/service";
 import { systemTimers, within } from "tidegate-control/base";
-import { type Configuration, loadConfiguration } from "../../configuration.ts";
+import type { Configuration } from "../../configuration.ts";
 import { checkDistance } from "../../node/store/store-distance.ts";
 import { toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { failWithProblems, reportWarnings } from "../report-problems.ts";
+import { loadForCommand } from "../serve/load-aside.ts";
 import {
   describeAccess,
   describePeers,
@@ -26,7 +27,7 @@ export async function checkConfig(
   context: Context,
 ): Promise<number> {
   const { environment, directory, stdout } = context;
-  const loaded = await loadConfiguration({ file, environment, directory });
+  const loaded = await loadForCommand({ file, environment, directory });
   if ("problems" in loaded) failWithProblems(loaded, context);
   reportWarnings(loaded.warnings, context.stderr);
 

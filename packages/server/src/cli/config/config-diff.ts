@@ -4,7 +4,7 @@ import type { PolicyOptions } from "tidegate";
 import { type FilePolicy, indexPolicy } from "tidegate-control";
 import { inSlices, type Steps, systemTimers, toMs } from "tidegate-control/base";
 import { printable } from "../../base/words.ts";
-import { type Configuration, loadConfiguration } from "../../configuration.ts";
+import type { Configuration } from "../../configuration.ts";
 import { createPolicyRules } from "../../frontends/frontends.ts";
 import {
   compareFiles,
@@ -18,6 +18,7 @@ import type { WrittenPolicies, WrittenPolicy } from "../../node/reports/written-
 import { AdminClient, type AdminOptions } from "../admin/admin-client.ts";
 import { type Context, EXIT } from "../context.ts";
 import { failWithProblems, reportWarnings } from "../report-problems.ts";
+import { loadForCommand } from "../serve/load-aside.ts";
 import { type TableRow, writeTable } from "../table.ts";
 
 interface NamedDifference extends PolicyDifference {
@@ -32,7 +33,7 @@ export async function diffConfig(
 ): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
   // As in a reload, the file must leave room for the policies of the service.
-  const loaded = await loadConfiguration({ file, environment, directory, heldBytes: 0 });
+  const loaded = await loadForCommand({ file, environment, directory, heldBytes: 0 });
   if ("problems" in loaded) failWithProblems(loaded, context);
   reportWarnings(loaded.warnings, stderr);
 

@@ -14,7 +14,7 @@ import { startNode } from "../../frontends/admin/support.ts";
 beforeAll(extendTimeouts);
 
 const MIB = 2 ** 20;
-/** Has room for about 700 plans from run time, or 1,100 in the file. */
+/** Has room for about 850 plans from run time, or 1,100 in the file. */
 const SMALL_HEAP = 44 * MIB;
 const NO_MEMORY =
   /409 This node has no memory for more changes, .* the heap has 44 MiB; .*size=128\./;
@@ -34,7 +34,7 @@ const limitOf = async (node: Node, key: string) => (await node.check(key, 0)).li
 
 test("a full node rejects a batch whole, still takes blocks, and has room again after removals", async (t) => {
   const node = await start(t, SMALL_HEAP);
-  const keys = keysOf(800);
+  const keys = keysOf(950);
   await assign(node, keys.slice(0, 600));
   await assert.rejects(assign(node, keys.slice(600)), NO_MEMORY);
   assert.deepEqual([await limitOf(node, "c599"), await limitOf(node, "c600")], [9, 1]);
@@ -44,7 +44,7 @@ test("a full node rejects a batch whole, still takes blocks, and has room again 
 
   await node.batch({ remove: keys.slice(0, 500) });
   await assign(node, keys.slice(600));
-  assert.equal(await limitOf(node, "c799"), 9);
+  assert.equal(await limitOf(node, "c949"), 9);
 });
 
 test("a reload that does not fit beside the changes is not applied, and a smaller one is", async (t) => {

@@ -10,7 +10,7 @@ import { runCall } from "../abort.ts";
 /** The number of keys that are read at once. */
 const BATCH_SIZE = 100;
 
-/** The heap for each key of a list. A result takes about 200 bytes for each limit, and the application needs room too. */
+/** The heap for each key of a list. A result takes about 200 bytes per limit, and the application needs room too. */
 const HEAP_PER_KEY = 2_048;
 
 export function maxUsageKeys(heapBytes = HEAP_BYTES): number {
