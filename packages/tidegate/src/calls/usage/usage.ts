@@ -44,7 +44,7 @@ export type PreviousPeriod = Pick<
 >;
 
 /**
- * Like `usage` for one key, for the service. It adds each `previous` total with its dates, even if the key is unlimited.
+ * Like `usage` for one key, for the service. It adds each `previous` total with its dates, also if unlimited.
  * @throws TidegateError as `usage`.
  */
 export async function readUsageWithPrevious(

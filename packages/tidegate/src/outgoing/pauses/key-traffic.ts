@@ -45,7 +45,7 @@ export class KeyTraffic {
     return [...this.#unanswered].filter(isInScope).length;
   }
 
-  /** The end of a pause that the limiter's queue does not enforce: that of a scope, or one that `block` failed to store. */
+  /** The end of a pause that the limiter's queue does not enforce: that of a scope, or of a failed `block`. */
   get pausedUntil(): number {
     return this.#pausedUntil;
   }

@@ -52,7 +52,8 @@ export function readWire(text: string): unknown {
   const [version, root] = JSON.parse(text) as [number, Encoded];
   if (version !== WIRE_VERSION) {
     throw new Error(
-      "the Worker and the object run different versions of Tidegate; deploy one version to both",
+      "the Worker and the object run versions of Tidegate that are too far apart; deploy one version to both, " +
+        "and allow a busy object five minutes to get it",
     );
   }
   return decode(root, []);
