@@ -106,7 +106,7 @@ test("a Worker and a Durable Object of different versions reject each other", as
   for (const store of stores) {
     await assert.rejects(
       limiterWithoutFallback(store).refund(ANN),
-      /different versions of Tidegate/,
+      /versions of Tidegate that are too far apart/,
     );
   }
 });
