@@ -19,6 +19,18 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     after: " }",
   },
   {
+    changelog: "Remove `localFallback`",
+    file: "test/outside/frameworks/watch-application.ts",
+    before: ", localFallback }",
+    after: " }",
+  },
+  {
+    changelog: "Remove `localFallback`",
+    file: "test/outside/frameworks/watch-application.ts",
+    before: "    localFallback,\n",
+    after: "",
+  },
+  {
     changelog: "Open the link that the banner or `tidegate token show` prints",
     file: "test/outside/dashboard/dashboard-browser.ts",
     before: "  await page.goto(",
