@@ -16,7 +16,10 @@ import { HISTORY_BYTES } from "../../../packages/control/src/changes/sync/compac
 import { MAX_CALLERS, ReplayRoom } from "../../../packages/replay/src/logs/replay-room.ts";
 import { MAX_BATCH, MAX_CALL_BYTES } from "../../../packages/server/src/calls/requests.ts";
 import { KEY_BYTES, maxBytesOf } from "../../../packages/server/src/cli/command-room.ts";
-import { MAX_FILE_BYTES } from "../../../packages/server/src/config/read-file.ts";
+import {
+  MAX_CREDENTIAL_BYTES,
+  MAX_FILE_BYTES,
+} from "../../../packages/server/src/config/read-file.ts";
 import { MAX_OVERRIDES } from "../../../packages/server/src/frontends/admin/edits/request-bodies.ts";
 import { YAML_OPTIONS } from "../../../packages/server/src/frontends/envoy/ratelimit/ratelimit-import.ts";
 import { MAX_MESSAGE_BYTES as MAX_XDS_BYTES } from "../../../packages/server/src/frontends/envoy/xds/split-messages.ts";
@@ -90,6 +93,10 @@ test("the table of limits has the numbers of the code", () => {
   const expected = [
     ["`tidegate.yaml`, and each `overridesFile`", ...fixed(size(MAX_FILE_BYTES))],
     ["a file in Envoy's format", ...fixed(size(YAML_OPTIONS.maxBytes))],
+    [
+      "a service's file with certificates, a key or a password",
+      ...fixed(size(MAX_CREDENTIAL_BYTES)),
+    ],
     ["a message of xDS", ...fixed(size(MAX_XDS_BYTES))],
     ["keys with a plan in the files", ...byHeap((heap) => about(rows(heap)))],
     ["overrides with a limit in the files", ...byHeap((heap) => about(own(heap)))],

@@ -6,6 +6,7 @@ import { resolve } from "node:path";
 import { optional, whyUnreadable } from "tidegate-schema";
 import { fileName } from "./file-name.ts";
 import type { Loading } from "./loading.ts";
+import { requireCredentialSize } from "./read-file.ts";
 
 /** Declares a setting that names a file in PEM. */
 export function pemFile(description: string) {
@@ -59,6 +60,7 @@ function parseFile(
   const kind = FILE_KINDS[setting];
   let pem: string | undefined;
   try {
+    requireCredentialSize(path);
     pem = readFileSync(path, "utf8");
     return kind.parse(pem);
   } catch (error) {

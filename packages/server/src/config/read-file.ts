@@ -1,12 +1,23 @@
 // Reads a file whose size is limited. The size is checked first, so that a wrong file costs neither time nor memory.
 
-import { closeSync, fstatSync, openSync, readFileSync, readSync } from "node:fs";
+import { closeSync, fstatSync, openSync, readFileSync, readSync, statSync } from "node:fs";
 
 const MIB = 2 ** 20;
 const CHUNK_BYTES = 65_536;
 
 /** For the main file and each `overridesFile`. Twice the size of all changes made at run time, so an export fits. */
 export const MAX_FILE_BYTES = 256 * MIB;
+
+/** For a file with certificates, a key or a password. A bundle of all public authorities has about 200 KiB. */
+export const MAX_CREDENTIAL_BYTES = 8 * MIB;
+
+/**
+ * Call it before such a file is read as text.
+ * @throws Error for whyUnreadable().
+ */
+export function requireCredentialSize(path: string): void {
+  requireSize(MAX_CREDENTIAL_BYTES, statSync(path).size);
+}
 
 /** @throws Error for whyUnreadable(). */
 export function readFileUpTo(maxBytes: number, path: string): Buffer {

@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 import { HAS_PLACEHOLDER, hasPlaceholder, show } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
+import { requireCredentialSize } from "../../config/read-file.ts";
 
 export const readPassword = (path: string) => readFileSync(path, "utf8").replace(/\r?\n$/, "");
 
@@ -17,6 +18,7 @@ export function checkPasswordFile(file: string, loading: Loading): string {
       got: `${show(path)}: ${reason}`,
     });
   try {
+    requireCredentialSize(path);
     const password = readPassword(path);
     if (password === "") report("it is empty");
     if (hasPlaceholder(password)) report(`it ${HAS_PLACEHOLDER}`);
