@@ -115,17 +115,36 @@ function testSql(name: "mysql" | "mariadb"): void {
   testPool("mysql", () => server);
 
   test("the store deletes expired rows without an event, and keeps the others", async (context) => {
-    const rows = Array.from({ length: 2_500 }, (_, at) => `('old${at}', '', UNIX_TIMESTAMP() - 1)`);
-    await query(`${project.mysqlSchema("swept")} INSERT swept VALUES ${rows}`);
+    const rows = Array.from(
+      { length: 2_500 },
+      (_, at) => `('tidegate_old${at}', '', UNIX_TIMESTAMP() - 1)`,
+    );
+    await query(`${project.mysqlSchema("swept")} INSERT swept VALUES ${rows}, ('session', '', 0)`);
     const node = open(context, "mysql", { url: server.url, table: "swept" });
     await node.ready();
     await node.take("kept");
 
     await eventually(async () => {
       await node.take("traffic");
-      assert.deepEqual(await query("SELECT id FROM swept WHERE id LIKE 'old%' LIMIT 1"), []);
+      assert.deepEqual(
+        await query("SELECT id FROM swept WHERE id LIKE 'tidegate_old%' LIMIT 1"),
+        [],
+      );
     }, 9_000);
     assert.equal(await node.used("kept"), 1);
+    assert.equal((await query("SELECT id FROM swept WHERE id = 'session'")).length, 1);
+  });
+
+  test("a pool without autocommit is reported, and keeps no lock", async (context) => {
+    const pool = project.require("mysql2").createPool({ uri: server.url });
+    pool.on("connection", (connection: typeof pool) => connection.query("SET autocommit = 0"));
+    context.onTestFinished(() => pool.promise().end());
+    await query(project.mysqlSchema("uncommitted"));
+    const node = open(context, "mysql", { client: pool, table: "uncommitted" });
+
+    assert.match(await node.warns("TIDEGATE_STORE_UNAVAILABLE"), /turn autocommit on/);
+    await node.limiter.close();
+    await query("SET innodb_lock_wait_timeout = 5; SELECT * FROM uncommitted FOR UPDATE");
   });
 
   test("it works on both kinds of pool, whatever their format of rows", async (context) => {
@@ -219,6 +238,15 @@ function testMongodb(): void {
     assert.equal(client.listenerCount("serverHeartbeatFailed"), 0);
   });
 
+  test("it does not reopen a client that the application has closed", async (context) => {
+    const client = connect(context, server.url);
+    const node = open(context, "mongodb", { client });
+    await node.ready();
+    await client.close();
+
+    assert.equal(await node.take("late"), "fail-open");
+  });
+
   test("it recovers after the driver has given up its first connection", async (context) => {
     const { proxy, url } = await startProxy(context, server);
     await proxy.turn({ kind: "refuse" });
@@ -235,7 +263,9 @@ function testMongodb(): void {
     const counts = connect(context, server.url).db().collection("expiring");
     const adapter = project.openAdapter("mongodb", { url: server.url, table: "expiring" });
     context.onTestFinished(() => adapter.close());
-    await counts.insertOne({ _id: "old", value: "", expiresAt: new Date() });
+    for (const _id of ["session", "tidegate_old"]) {
+      await counts.insertOne({ _id, value: "", expiresAt: new Date() });
+    }
 
     let expected: Awaited<ReturnType<typeof adapter.get>>;
     for (const [round, ttlSeconds] of [60, 90, 150, 60, 3_600].entries()) {
@@ -244,7 +274,8 @@ function testMongodb(): void {
       expected = (await adapter.compareAndSet("kept", change)) as typeof expected;
       assert.ok((await counts.findOne({ _id: "kept" })).expiresAt >= neededUntil);
     }
-    await eventually(async () => assert.equal(await adapter.get("old"), undefined));
+    await eventually(async () => assert.equal(await adapter.get("tidegate_old"), undefined));
+    assert.ok(await adapter.get("session"), "a document of the application stays");
     assert.equal((await adapter.get("kept"))?.value, "4");
   });
 

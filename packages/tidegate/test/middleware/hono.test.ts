@@ -104,17 +104,17 @@ describe("rateLimit on Hono", () => {
     const inner = new Hono()
       .use(rateLimit({ limiter: createSetup().limiter, policy: "exports", key: () => "all" }))
       .get("/part", (c) => c.text("x"));
-    const app = new Hono().get("/page/part", async (c) => {
+    const app = new Hono().get("/part", async (c) => {
       let page = "";
       for (let count = 0; count < 4; count += 1) {
-        page += await (await inner.request("/part", {}, c.env)).text();
+        page += await (await inner.fetch(new Request(c.req.url), c.env)).text();
       }
       return c.text(page);
     });
     const server = await listen(getRequestListener(app.fetch));
     t.onTestFinished(() => server.close());
 
-    assert.equal(await (await fetch(`${server.url}/page/part`)).text(), "xxxx");
+    assert.equal(await (await fetch(`${server.url}/part`)).text(), "xxxx");
   });
 
   it("takes the address of a test from the third argument of app.request()", async () => {

@@ -120,12 +120,15 @@ export class WebExchange extends ManualExchange<WebOutcome> implements Delivery 
 }
 
 /** An application may pass the bindings on to a request of its own, whose response is not that of Node. */
-function findNodeBindings({ url }: Request, server: unknown): NodeBindings | undefined {
+function findNodeBindings(request: Request, server: unknown): NodeBindings | undefined {
   const { incoming, outgoing } = (server ?? {}) as Partial<NodeBindings>;
-  if (incoming?.url === undefined || typeof outgoing?.once !== "function") return undefined;
+  if (incoming === undefined || typeof outgoing?.once !== "function") return undefined;
   // After an upgrade, Node's response never ends.
   if (incoming.headers.upgrade !== undefined) return undefined;
 
-  const path = url.slice(url.indexOf("/", "https://".length));
-  return path === incoming.url ? { incoming, outgoing } : undefined;
+  // The server's own Request refers to Node's, under a symbol that it does not export.
+  const fields = Object.getOwnPropertySymbols(request).map((symbol) =>
+    Reflect.get(request, symbol),
+  );
+  return fields.includes(incoming) ? { incoming, outgoing } : undefined;
 }

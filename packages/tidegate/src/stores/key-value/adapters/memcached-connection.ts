@@ -95,7 +95,8 @@ export class MemcachedConnection {
     const end = length === undefined ? start : valueEnd + LINE_END.length;
     if (this.#received.length < end) return undefined;
 
-    const value = this.#received.slice(start, valueEnd);
+    // The store remembers values, and a slice would keep all that was received with it in memory.
+    const value = structuredClone(this.#received.slice(start, valueEnd));
     this.#received = this.#received.slice(end);
     return { code, cas, value };
   }

@@ -41,6 +41,11 @@ const HEARTBEAT_EVENTS = ["serverHeartbeatFailed", "serverHeartbeatSucceeded"];
 const ERROR_CODE = { unauthorized: 13, duplicateKey: 11_000 } as const;
 /** An expiry is rounded up to this, so that most writes leave the TTL index as it is. */
 const EXPIRY_STEP_MS = 60_000;
+/** The index covers only our documents, in case the application keeps others in the collection. "`" follows "_". */
+const TTL_INDEX = {
+  expireAfterSeconds: 0,
+  partialFilterExpression: { _id: { $gte: "tidegate_", $lt: "tidegate`" } },
+};
 const INDEX_CHECK_SECONDS = 3_600;
 
 export class MongodbDatabase implements BuiltInDatabase {
@@ -53,6 +58,7 @@ export class MongodbDatabase implements BuiltInDatabase {
   readonly #source: DriverClient | (() => DriverClient);
   readonly #names: Names;
   #open: { readonly client: DriverClient; readonly counts: DriverCollection } | undefined;
+  #hasConnected = false;
 
   /** @param source the application's client, or a function that creates one for the store. */
   constructor(source: DriverClient | (() => DriverClient), names: Names) {
@@ -87,6 +93,7 @@ export class MongodbDatabase implements BuiltInDatabase {
 
     const { client } = this.#open;
     this.#open = undefined;
+    this.#hasConnected = false;
     for (const event of HEARTBEAT_EVENTS) client.off(event, this.#recordHeartbeat);
     if (client !== this.client) await client.close().catch(() => {});
   }
@@ -103,9 +110,11 @@ export class MongodbDatabase implements BuiltInDatabase {
       for (const event of HEARTBEAT_EVENTS) client.on(event, this.#recordHeartbeat);
     }
 
-    // The driver connects by itself, but never tries again if that fails. While it is connected, this does nothing.
+    // The driver connects by itself, but never tries again if that fails. A later call would reopen a client that the
+    // application has closed.
     const { client, counts } = this.#open;
-    await client.connect();
+    if (!this.#hasConnected) await client.connect();
+    this.#hasConnected = this.#open?.client === client;
     return counts;
   }
 
@@ -117,13 +126,13 @@ export class MongodbDatabase implements BuiltInDatabase {
       const hasIndex = indexes.some(
         ({ key, expireAfterSeconds }) => "expiresAt" in key && expireAfterSeconds !== undefined,
       );
-      if (!hasIndex) await counts.createIndex({ expiresAt: 1 }, { expireAfterSeconds: 0 });
+      if (!hasIndex) await counts.createIndex({ expiresAt: 1 }, TTL_INDEX);
       return INDEX_CHECK_SECONDS;
     } catch (error) {
       if (asRecord(error).code !== ERROR_CODE.unauthorized) throw error;
 
       const counts = `db.getCollection("${this.#names.collection}")`;
-      const command = `${counts}.createIndex({ expiresAt: 1 }, { expireAfterSeconds: 0 })`;
+      const command = `${counts}.createIndex({ expiresAt: 1 }, ${JSON.stringify(TTL_INDEX)})`;
       throw new ExpiryProblem(
         `give the user the role readWrite, or run ${command} (${messageOf(error)})`,
       );

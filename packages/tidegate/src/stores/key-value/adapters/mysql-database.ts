@@ -10,9 +10,9 @@ import type { MysqlPool } from "./mysql-pool.ts";
 /** Another writer was first. MariaDB reports ER_CHECKREAD under SERIALIZABLE with innodb_snapshot_isolation. */
 const CONFLICT_CODES: readonly unknown[] = ["ER_DUP_ENTRY", "ER_LOCK_DEADLOCK", "ER_CHECKREAD"];
 const NO_PERMISSION = "ER_TABLEACCESS_DENIED_ERROR";
-/** A bit of the server's status. */
-const IN_TRANSACTION = 1;
 
+/** The table may have rows of the application. With LIKE, the server might scan the primary key. */
+const IS_EXPIRED = "expires_at < UNIX_TIMESTAMP() AND LEFT(id, 9) = 'tidegate_'";
 /** A DELETE of this many rows holds its locks for some milliseconds. */
 const SWEEP_ROWS = 1_000;
 const SWEEP_SECONDS = 10;
@@ -26,7 +26,6 @@ const REMEDIES: Readonly<Record<string, string>> = {
 
 interface WriteSummary {
   readonly affectedRows: number;
-  readonly serverStatus: number;
 }
 
 /** The columns are binary, because text columns ignore the case of letters by default. */
@@ -59,7 +58,7 @@ export class MysqlDatabase implements BuiltInDatabase {
       select: `SELECT value FROM ${table} WHERE id = ?`,
       insert: `INSERT ${table} SET ${assignments}, id = ?`,
       update: `UPDATE ${table} SET ${assignments} WHERE id = ? AND value = ?`,
-      sweep: `DELETE FROM ${table} WHERE expires_at < UNIX_TIMESTAMP() ORDER BY expires_at LIMIT ${SWEEP_ROWS}`,
+      sweep: `DELETE FROM ${table} WHERE ${IS_EXPIRED} ORDER BY expires_at LIMIT ${SWEEP_ROWS}`,
     };
   }
 
@@ -82,9 +81,6 @@ export class MysqlDatabase implements BuiltInDatabase {
       throw error;
     }
 
-    if (summary.serverStatus & IN_TRANSACTION) {
-      throw new Error("a write was not committed; turn autocommit on for the pool, or pass a url");
-    }
     this.expiry.startIfDue();
     return summary.affectedRows === 1 ? { value } : false;
   }

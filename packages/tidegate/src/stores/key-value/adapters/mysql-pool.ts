@@ -34,6 +34,9 @@ const OWN_SESSION_SETTINGS =
 /** The application's pool may have other defaults. */
 const ROW_FORMAT = { rowsAsArray: true, nestTables: false, typeCast: true };
 
+/** A bit of the server's status. */
+const IN_TRANSACTION = 1;
+
 const READ_ONLY_CODES: readonly unknown[] = [
   "ER_OPTION_PREVENTS_STATEMENT",
   "ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION",
@@ -63,7 +66,7 @@ export class MysqlPool {
 
     let giveUp = () => {};
     try {
-      return await new Promise((resolve, reject) => {
+      const result = await new Promise((resolve, reject) => {
         giveUp = () => reject(signal?.reason);
         signal?.addEventListener("abort", giveUp);
         connection.execute({ sql, ...ROW_FORMAT }, values, (error, result) => {
@@ -71,6 +74,11 @@ export class MysqlPool {
           else resolve(result);
         });
       });
+      if (!(Number(asRecord(result).serverStatus) & IN_TRANSACTION)) return result;
+
+      // This rolls the write back, and releases its lock.
+      discard(connection);
+      throw new Error("a write was not committed; turn autocommit on for the pool, or pass a url");
     } catch (error) {
       if (signal?.aborted || READ_ONLY_CODES.includes(asRecord(error).code)) {
         this.#faults += 1;
