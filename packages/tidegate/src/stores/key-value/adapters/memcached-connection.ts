@@ -96,7 +96,7 @@ export class MemcachedConnection {
     if (this.#received.length < end) return undefined;
 
     // The store remembers values, and a slice would keep all that was received with it in memory.
-    const value = structuredClone(this.#received.slice(start, valueEnd));
+    const value = Buffer.from(this.#received.slice(start, valueEnd), "latin1").toString("latin1");
     this.#received = this.#received.slice(end);
     return { code, cas, value };
   }
