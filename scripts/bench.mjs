@@ -2,6 +2,7 @@
 // programs that the chosen benchmarks need.
 
 import { delimiter } from "node:path";
+import { parseArgs } from "node:util";
 import {
   condaDirectory,
   installCondaProgram,
@@ -21,8 +22,11 @@ import { installPythonPackage, pythonDirectory } from "./programs/python-package
 import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
-// A mistyped option counts as a name, so that it is rejected without installing every peer first.
-const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
+// This rejects a mistyped option before any peer is installed.
+const { positionals: names } = parseArgs({
+  options: { quick: { type: "boolean" }, resume: { type: "boolean" } },
+  allowPositionals: true,
+});
 const runsDefaults = names.length === 0;
 const isNamed = (...candidates) => candidates.some((name) => names.includes(name));
 

@@ -3,6 +3,7 @@
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
+import { parseArgs } from "node:util";
 import { createAgainstBenchmark, PARTS } from "./against/benchmark.ts";
 import { describeCheckout, HERE } from "./against/checkout.ts";
 import type { Benchmark, Effort, Run } from "./benchmark.ts";
@@ -30,9 +31,12 @@ const COMPARISONS = new Map<
   ["frontends", createFrontendsBenchmark],
 ]);
 
-const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
-const effort = process.argv.includes("--quick") ? QUICK : FULL;
-const resumes = process.argv.includes("--resume");
+const { positionals: names, values: flags } = parseArgs({
+  options: { quick: { type: "boolean" }, resume: { type: "boolean" } },
+  allowPositionals: true,
+});
+const effort = flags.quick ? QUICK : FULL;
+const resumes = flags.resume === true;
 if (resumes && names.length > 0) fail("--resume continues a whole run, so it takes no names");
 const chosen = COMPARISONS.has(names[0]) ? [comparison(names)] : names.map(named);
 const machine = describeMachine();

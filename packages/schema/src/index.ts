@@ -21,6 +21,13 @@ export {
 } from "./file-problem.ts";
 export { asWritten, LIMIT_EXAMPLE, limit } from "./limits.ts";
 export {
+  adviseOnThousands,
+  GROUPED_DIGITS,
+  IS_ROUNDED,
+  isRoundedNumber,
+  readGroupedNumber,
+} from "./number-text.ts";
+export {
   attempt,
   below,
   convert,
@@ -44,6 +51,7 @@ export {
   policyWith,
 } from "./policies.ts";
 export { checkPolicy } from "./policy-checks.ts";
+export { adviseOnDate, readTimeText } from "./time-text.ts";
 export {
   checked,
   checkedText,
@@ -51,10 +59,10 @@ export {
   describeKind,
   duration,
   flag,
-  GROUPED_DIGITS,
   type Keywords,
   secret,
   size,
+  spellingOf,
   text,
   whole,
   withUnit,

@@ -20,14 +20,27 @@ import { described, optional } from "./entries.ts";
 import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
 import { attempt, type ReportProblem, refine, type Schema, type SchemaProblem } from "./parse.ts";
 import { checkLimitsAndOverrides, checkOption } from "./policy-checks.ts";
+import { adviseOnDate, readTimeText } from "./time-text.ts";
 import { checked, checkedText, flag, text, whole, withUnit, word } from "./values.ts";
 
 const OVERRIDE_EXAMPLE = '{ key: "user:vip-*", unlimited: true }';
 
-/** The library also accepts milliseconds since the epoch. Nobody can read those in a file. */
+/**
+ * Returns the time in RFC 3339. The library also accepts milliseconds since the epoch, but nobody can read those in a
+ * file.
+ */
 function validateUntil(field: string, until: unknown): string {
-  if (typeof until === "string" && isValidUntil(until)) return until;
-  throw optionError(field, 'a time with its offset, such as "2027-01-31T12:00:00Z"', until);
+  const time = typeof until === "string" ? toRfc3339(until) : undefined;
+  if (time !== undefined && isValidUntil(time)) return time;
+
+  const expected = 'a time with its offset, such as "2027-01-31T12:00:00Z"';
+  throw optionError(field, expected, until, adviseOnDate(until));
+}
+
+/** Returns undefined for a time without a zone, which each node could read differently. */
+function toRfc3339(text: string): string | undefined {
+  const time = readTimeText(text.trim());
+  return time?.offset && `${time.minute}:${time.seconds}${time.offset}`;
 }
 
 /** The library checks only whole overrides. So this completes a single field to the simplest one, a block. */

@@ -11,6 +11,12 @@ import {
   validateWord,
 } from "tidegate/internal/options";
 import * as v from "valibot";
+import {
+  adviseOnThousands,
+  IS_ROUNDED,
+  isRoundedNumber,
+  readGroupedNumber,
+} from "./number-text.ts";
 import { attempt, parsePart, type Schema, withRun } from "./parse.ts";
 
 /** Returns the valid value, or throws a TidegateError with a `problem`. */
@@ -39,7 +45,7 @@ export class Unquoted {
 }
 
 const parsedValueOf = (input: unknown) => (input instanceof Unquoted ? input.value : input);
-const spellingOf = (input: unknown) => (input instanceof Unquoted ? input.source : input);
+export const spellingOf = (input: unknown) => (input instanceof Unquoted ? input.source : input);
 
 /** Names a value without showing its content, such as "a map". */
 export function describeKind(input: unknown): string {
@@ -52,6 +58,12 @@ export function describeKind(input: unknown): string {
 /** Makes a schema of a check. Numbers may have grouped digits, such as 1_000, which YAML 1.2 reads as a string. */
 export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
   return withRun(v.pipe(v.unknown(), v.metadata(keywords)), (input, report) => {
+    const misspelling = findMisspelling(input, keywords);
+    if (misspelling !== undefined) {
+      report({ path: [], ...misspelling });
+      return undefined;
+    }
+
     const value = readScalar(input, keywords);
     return attempt(
       () => check("value", value),
@@ -65,17 +77,30 @@ export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
   });
 }
 
-/** Turns the spelling in a YAML file into the value that code would pass. */
-function readScalar(input: unknown, { type, asWritten }: ReadingKeywords): unknown {
-  if (input instanceof Unquoted) return asWritten ? input.source : input.value;
+/** Finds a number that would silently stand for another one: YAML reads 10.000 as ten. */
+function findMisspelling(input: unknown, keywords: ReadingKeywords) {
+  const spelling = spellingOf(input);
+  if (typeof spelling !== "string") return undefined;
 
-  const expectsNumber = type === "integer" || type === "number";
-  const isGrouped = expectsNumber && typeof input === "string" && GROUPED_DIGITS.test(input);
-  return isGrouped ? Number(input.replaceAll("_", "")) : input;
+  if (keywords.asWritten) {
+    const isRounded = input instanceof Unquoted && isRoundedNumber(spelling);
+    return isRounded ? { wrong: `${spelling} ${IS_ROUNDED}` } : undefined;
+  }
+  const remedy = hasType(keywords, "integer") ? adviseOnThousands(spelling) : undefined;
+  return remedy === undefined ? undefined : { expected: "a whole number", got: spelling, remedy };
 }
 
-/** A whole number in groups of three digits. */
-export const GROUPED_DIGITS = /^[1-9]\d{0,2}(_\d{3})+$/;
+/** Turns the spelling in a YAML file into the value that code would pass. */
+function readScalar(input: unknown, keywords: ReadingKeywords): unknown {
+  if (input instanceof Unquoted) return keywords.asWritten ? input.source : input.value;
+
+  const expectsNumber = keywords.type === "integer" || keywords.type === "number";
+  return expectsNumber && typeof input === "string" ? (readGroupedNumber(input) ?? input) : input;
+}
+
+function hasType({ type }: ReadingKeywords, name: string): boolean {
+  return type === name || (Array.isArray(type) && type.includes(name));
+}
 
 /** Like `checked`, for a string that needs no quotes in YAML, even if it looks like a number. */
 export function checkedText<T>(check: Check<T>, keywords: Keywords = {}): Schema<T> {

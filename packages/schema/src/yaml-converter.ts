@@ -38,8 +38,9 @@ export function convertTree(
   source: YamlSource,
   tree: YamlTree,
   options: ConversionOptions,
+  root = ROOT,
 ): Conversion {
-  return new YamlConverter(source, tree, options).convertRoot();
+  return new YamlConverter(source, tree, options).convertRoot(root);
 }
 
 /** The keys and values that a file may still have. */
@@ -90,8 +91,8 @@ class YamlConverter {
     });
   }
 
-  convertRoot(): Conversion {
-    const data = this.#convert(ROOT, []);
+  convertRoot(root: NodeId): Conversion {
+    const data = this.#convert(root, []);
     return { data: this.#budget.isExceeded ? undefined : data, mergedEntries: this.#mergedEntries };
   }
 
@@ -155,7 +156,10 @@ class YamlConverter {
 
     const { line } = this.#source.positionAt(this.#tree.offsetOf(skipped.first));
     const wrong = `is written twice, first in line ${line}`;
-    this.#report(skipped.key, describeProblem({ path: [...path, skipped.name], wrong }));
+    const message = describeProblem({ path: [...path, skipped.name], wrong });
+    const offset = this.#tree.offsetOf(skipped.key);
+    if (this.#tree.isLenient) this.#source.warn(offset, `${message}; the last one counts`);
+    else this.#source.report(offset, message);
   }
 
   /** Returns the other entries of a map that is not lenient. */

@@ -3,25 +3,55 @@
 import { countUpTo } from "tidegate/internal/platform";
 import type { FileProblem, Position } from "./file-problem.ts";
 
+const INDENT = "  ";
+
 export class YamlSource {
-  readonly text: string;
   readonly problems: FileProblem[] = [];
+  readonly warnings: FileProblem[] = [];
   readonly #name: string;
+  #text: string;
   /** Only a file with problems needs them, so they are found on demand. */
   #lineStarts: number[] | undefined;
+  /** By the line: the spaces that indentLineAt() has added, and that a position must not count. */
+  readonly #addedSpaces = new Map<number, number>();
 
   constructor(name: string, text: string) {
     this.#name = name;
-    this.text = text;
+    this.#text = text;
+  }
+
+  get text(): string {
+    return this.#text;
   }
 
   report(offset: number, message: string): void {
     this.problems.push({ message, position: this.positionAt(offset) });
   }
 
+  warn(offset: number, message: string): void {
+    this.warnings.push({ message, position: this.positionAt(offset) });
+  }
+
   positionAt(offset: number): Position {
-    this.#lineStarts ??= [0, ...Array.from(this.text.matchAll(/\n/g), ({ index }) => index + 1)];
+    const { line, start } = this.#findLine(offset);
+    const column = offset - start + 1 - (this.#addedSpaces.get(line) ?? 0);
+    return { file: this.#name, line, column: Math.max(1, column) };
+  }
+
+  /** Indents the line that contains an offset. All later offsets move. */
+  indentLineAt(offset: number): void {
+    const { line, start } = this.#findLine(offset);
+    this.#text = this.#text.slice(0, start) + INDENT + this.#text.slice(start);
+    this.#addedSpaces.set(line, (this.#addedSpaces.get(line) ?? 0) + INDENT.length);
+    this.#lineStarts = undefined;
+  }
+
+  #findLine(offset: number): { line: number; start: number } {
+    this.#lineStarts ??= [
+      0,
+      ...Array.from(this.#text.matchAll(/\n|\r(?!\n)/g), ({ index }) => index + 1),
+    ];
     const line = countUpTo(this.#lineStarts, Math.max(offset, 0));
-    return { file: this.#name, line, column: offset - this.#lineStarts[line - 1]! + 1 };
+    return { line, start: this.#lineStarts[line - 1]! };
   }
 }

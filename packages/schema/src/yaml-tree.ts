@@ -37,7 +37,12 @@ export type SkippedKey =
 export const DOCUMENT: NodeId = 0;
 export const ROOT: NodeId = 1;
 
+/** Other tags make a scalar a string. */
+const TAGS_OF_PLAIN_VALUES = ["!!int", "!!float", "!!bool", "!!null"];
+
 export class YamlTree {
+  /** Whether any tag is allowed, and the last of several equal keys wins. */
+  readonly isLenient: boolean;
   readonly #source: YamlSource;
   readonly #events: readonly Event[];
   /** For each node, the index of the first event after its content. */
@@ -45,7 +50,8 @@ export class YamlTree {
   readonly #aliasTargets = new Map<NodeId, NodeId>();
 
   /** Reports unsupported tags and undefined aliases to `source`. */
-  constructor(source: YamlSource, events: readonly Event[]) {
+  constructor(source: YamlSource, events: readonly Event[], { isLenient }: { isLenient: boolean }) {
+    this.isLenient = isLenient;
     this.#source = source;
     this.#events = events;
     this.#ends = findEnds(events);
@@ -61,10 +67,17 @@ export class YamlTree {
     }
   }
 
-  /** Returns the root of the second document, if the file has one. */
-  findSecondRoot(): NodeId | undefined {
-    const secondDocument = this.#endOf(DOCUMENT);
-    return secondDocument < this.#events.length ? secondDocument + 1 : undefined;
+  /** Returns the root of each document. */
+  listRoots(): NodeId[] {
+    const roots: NodeId[] = [];
+    for (
+      let document = DOCUMENT;
+      document < this.#events.length;
+      document = this.#endOf(document)
+    ) {
+      roots.push(document + 1);
+    }
+    return roots;
   }
 
   isMap(node: NodeId): boolean {
@@ -86,8 +99,10 @@ export class YamlTree {
     if (event?.type !== EVENT_ID.SCALAR) return undefined;
 
     const text = getScalarValue(this.#source.text, event);
-    const isTaggedAsString = event.tagStart !== NO_OFFSET;
-    if (event.style !== SCALAR_STYLE.PLAIN || isTaggedAsString) return text;
+    const tag = this.#readTag(event);
+    const isString =
+      tag === undefined ? event.style !== SCALAR_STYLE.PLAIN : !TAGS_OF_PLAIN_VALUES.includes(tag);
+    if (isString) return text;
 
     const { value } = CORE_SCHEMA.resolveImplicitScalarTag(text);
     return value === null || typeof value === "string" ? value : new Unquoted(value, text);
@@ -119,7 +134,8 @@ export class YamlTree {
 
       const earlier = entries.get(name);
       if (earlier) skipped.push({ reason: "repeated", key, name, first: earlier.key });
-      else entries.set(name, { key, value: this.#resolveAlias(this.#endOf(key)) });
+      if (earlier && !this.isLenient) continue;
+      entries.set(name, { key, value: this.#resolveAlias(this.#endOf(key)) });
     }
     return { entries, skipped };
   }
@@ -151,11 +167,17 @@ export class YamlTree {
     return event?.type === EVENT_ID.SCALAR ? getScalarValue(this.#source.text, event) : undefined;
   }
 
-  #checkTag(event: Event): void {
-    if (!("tagStart" in event) || event.tagStart === NO_OFFSET) return;
+  #readTag(event: Event): string | undefined {
+    if (!("tagStart" in event) || event.tagStart === NO_OFFSET) return undefined;
+    return this.#source.text.slice(event.tagStart, event.tagEnd);
+  }
 
-    const tag = this.#source.text.slice(event.tagStart, event.tagEnd);
-    if (tag === "!!str") return;
+  #checkTag(event: Event): void {
+    if (!("tagStart" in event)) return;
+
+    const tag = this.#readTag(event);
+    if (tag === undefined || tag === "!!str") return;
+    if (this.isLenient && tag !== "!!binary") return;
     this.#source.report(
       event.tagStart,
       `tags such as ! and !! are not supported: ${redactText(tag)}`,

@@ -1,17 +1,17 @@
 // The entry point "tidegate-schema/yaml": reads a YAML file as plain data, and finds the line and column of each path.
 // It collects all problems, and throws none.
 
-import { isUtf8 } from "node:buffer";
-import { EVENT_ID, type Event, parseEvents, YAMLException } from "js-yaml";
-import { describeProblem, redactText } from "tidegate/internal/options";
+import { EVENT_ID, type Event } from "js-yaml";
+import { describeProblem } from "tidegate/internal/options";
 import type { FileProblem, Position } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
+import { decodeText, HAS_INVALID_BYTES, hasInvalidBytes, REPLACEMENT } from "./text.ts";
 import { type ConversionOptions, convertTree } from "./yaml-converter.ts";
+import { findNoBreakSpace, HAS_NO_BREAK_SPACE, isPlain, readEvents } from "./yaml-events.ts";
 import { YamlSource } from "./yaml-source.ts";
 import { DOCUMENT, type NodeId, ROOT, type YamlEntries, YamlTree } from "./yaml-tree.ts";
 
 const DEFAULT_MAX_BYTES = 2 ** 20;
-const UTF16_BYTE_ORDER_MARKS = [0xfffe, 0xfeff];
 
 export interface YamlOptions extends ConversionOptions {
   /** The content that an empty file lacks, for its message, such as "`domain`". */
@@ -20,12 +20,17 @@ export interface YamlOptions extends ConversionOptions {
   readonly maxBytes?: number;
 }
 
-/** A parsed file: YAML 1.2 in UTF-8, with one document. */
+/**
+ * A parsed file: YAML 1.2, with one document. If its root is lenient, the whole file is read as Envoy's tools do: it
+ * may have tags, repeated keys, another version of YAML, and further documents, which are ignored.
+ */
 export class YamlFile {
   /** The content, for `parse`. Aliases share the data of their anchor. Undefined if the file is not valid YAML. */
   readonly data: unknown;
   /** Problems of the YAML itself, such as its syntax or a key that is written twice. */
   readonly problems: FileProblem[];
+  /** The parts of a lenient file that are ignored. */
+  readonly warnings: FileProblem[];
   readonly #source: YamlSource;
   readonly #tree: YamlTree | undefined;
   /** The entries of the maps that may inherit some by a merge key. The tree has only the written ones. */
@@ -38,9 +43,10 @@ export class YamlFile {
     this.#source = decode(name, bytes, options);
     // The steps below report their problems to the source, which adds them to this array.
     this.problems = this.#source.problems;
+    this.warnings = this.#source.warnings;
 
     const isDecoded = this.#source.problems.length === 0;
-    this.#tree = isDecoded ? parseTree(this.#source, options) : undefined;
+    this.#tree = isDecoded ? parseTree(this.#source, bytes, options) : undefined;
     if (this.#tree === undefined) return;
 
     const { data, mergedEntries } = convertTree(this.#source, this.#tree, options);
@@ -80,70 +86,104 @@ export class YamlFile {
   }
 }
 
-/** The result has a problem if the file is too large, or is not in UTF-8. */
+/**
+ * Returns the data of all documents, for a file that only wraps ours, such as a manifest of Kubernetes. Only its syntax
+ * is checked.
+ */
+export function readYamlDocuments(
+  name: string,
+  bytes: Uint8Array,
+  options: YamlOptions,
+): { documents: unknown[]; problems: FileProblem[] } {
+  const source = new YamlSource(name, decodeText(bytes));
+  const events = readEvents(source);
+  if (events === undefined) return { documents: [], problems: source.problems };
+
+  const tree = new YamlTree(source, events, { isLenient: true });
+  const documents = tree.listRoots().map((root) => convertTree(source, tree, options, root).data);
+  return { documents, problems: source.problems };
+}
+
+/** The result has a problem if the file is too large. */
 function decode(name: string, bytes: Uint8Array, options: YamlOptions): YamlSource {
   const { maxBytes = DEFAULT_MAX_BYTES } = options;
-  if (bytes.length > maxBytes) {
-    const unread = new YamlSource(name, "");
-    unread.report(0, `the file must have ${maxBytes} bytes at most, got ${bytes.length}`);
-    return unread;
-  }
+  if (bytes.length <= maxBytes) return new YamlSource(name, decodeText(bytes));
 
-  const source = new YamlSource(name, new TextDecoder().decode(bytes));
-  if (!isUtf8(bytes)) {
-    const [first = 0, second = 0] = bytes;
-    const isUtf16 = UTF16_BYTE_ORDER_MARKS.includes(256 * first + second);
-    const finding = isUtf16 ? "is UTF-16" : "has bytes that are not";
-    const firstInvalid = source.text.indexOf("\ufffd");
-    source.report(firstInvalid, `the file must be in UTF-8, but ${finding}: save it as UTF-8`);
-  }
-  return source;
+  const unread = new YamlSource(name, "");
+  unread.report(0, `the file must have ${maxBytes} bytes at most, got ${bytes.length}`);
+  return unread;
 }
 
 /** Returns undefined, after a report, unless the source is a single valid document. */
-function parseTree(source: YamlSource, { requiredContent }: YamlOptions): YamlTree | undefined {
-  let events: readonly Event[];
-  try {
-    events = parseEvents(source.text, {});
-  } catch (error) {
-    if (!(error instanceof YAMLException)) throw error;
-    source.report(error.mark?.position ?? 0, describeSyntaxError(error.reason));
-    return undefined;
-  }
+function parseTree(
+  source: YamlSource,
+  bytes: Uint8Array,
+  options: YamlOptions,
+): YamlTree | undefined {
+  const events = readEvents(source);
+  if (events === undefined) return undefined;
 
   const document = events[DOCUMENT];
   if (document?.type !== EVENT_ID.DOCUMENT) {
-    source.report(0, `the file is empty: write at least ${requiredContent}`);
+    source.report(0, `the file is empty: write at least ${options.requiredContent}`);
     return undefined;
   }
 
-  const tree = new YamlTree(source, events);
-  for (const directive of document.directives) {
+  const isLenient = options.isLenient?.([]) ?? false;
+  const tree = new YamlTree(source, events, { isLenient });
+  if (hasInvalidBytes(bytes, source.text)) reportInvalidBytes(source, events);
+  reportNoBreakSpace(source, events, isLenient);
+  reportSecondDocument(source, tree, isLenient);
+
+  for (const directive of isLenient ? [] : document.directives) {
     if (directive.kind !== "yaml" || directive.version === "1.2") continue;
     source.report(0, `the file must be YAML 1.2, got %YAML ${directive.version}: remove that line`);
-  }
-
-  const secondRoot = tree.findSecondRoot();
-  if (secondRoot !== undefined) {
-    // Point at the separator before the second document. An empty one has no offset, so search from the end.
-    const offset = tree.offsetOf(secondRoot);
-    const searchFrom = offset === 0 ? source.text.length : offset;
-    const lineBreak = source.text.lastIndexOf("\n---", searchFrom);
-    source.report(lineBreak + 1, "the file must contain a single YAML document: remove `---`");
   }
   return source.problems.length === 0 ? tree : undefined;
 }
 
-/** Turns the reason of js-yaml into a message with a remedy. */
-function describeSyntaxError(reason: string): string {
-  if (reason.startsWith("tab char")) return "YAML cannot be indented with tabs: use spaces";
-  if (reason.startsWith("nesting")) return "the file is nested too deeply";
-  if (reason === "deficient indentation") {
-    return "not valid YAML: close the bracket or quote before this line, or indent the line";
-  }
+/** In a comment, they do no harm. */
+function reportInvalidBytes(source: YamlSource, events: readonly Event[]): void {
+  const offset = searchScalars(source, events, (text) => text.indexOf(REPLACEMENT));
+  if (offset !== undefined) source.report(offset, `the line ${HAS_INVALID_BYTES}`);
+}
 
-  const remedy = reason.startsWith("bad indentation")
-    ? ': check the spaces, and quote a string that has ": " or starts with @'
-    : "";
-  return `not valid YAML: ${redactText(reason)}${remedy}`;
+/** Outside quotes, it would become an invisible part of a key. */
+function reportNoBreakSpace(
+  source: YamlSource,
+  events: readonly Event[],
+  isLenient: boolean,
+): void {
+  if (findNoBreakSpace(source.text) < 0) return;
+
+  const offset = searchScalars(source, events.filter(isPlain), findNoBreakSpace);
+  if (offset === undefined) return;
+  if (isLenient) source.warn(offset, HAS_NO_BREAK_SPACE);
+  else source.report(offset, HAS_NO_BREAK_SPACE);
+}
+
+/** Returns the offset in the source of the first finding. `search` returns an index in a scalar, or -1. */
+function searchScalars(
+  source: YamlSource,
+  events: readonly Event[],
+  search: (text: string) => number,
+): number | undefined {
+  for (const event of events) {
+    if (event.type !== EVENT_ID.SCALAR) continue;
+    const index = search(source.text.slice(event.valueStart, event.valueEnd));
+    if (index >= 0) return event.valueStart + index;
+  }
+  return undefined;
+}
+
+/** A final `---` begins an empty document, which does not count. */
+function reportSecondDocument(source: YamlSource, tree: YamlTree, isLenient: boolean): void {
+  const [, ...laterRoots] = tree.listRoots();
+  const root = laterRoots.find((node) => tree.readScalar(node) !== null);
+  if (root === undefined) return;
+
+  const separator = source.text.lastIndexOf("---", tree.offsetOf(root));
+  if (isLenient)
+    source.warn(separator, "the rest of the file is ignored: move it to a file of its own");
+  else source.report(separator, "the file must contain a single YAML document: remove `---`");
 }

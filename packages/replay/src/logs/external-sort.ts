@@ -1,9 +1,9 @@
-// Sorts any number of requests by time in little memory: sorted runs go to a temporary file, and are merged from there.
+// Sorts any number of requests by time in little memory. SQLite keeps them in a temporary file, and orders them.
+//
+// A row for each request would take longer than reading the log. So a row has the requests of a few seconds, and only
+// those are sorted in memory.
 
-import { randomUUID } from "node:crypto";
-import { openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import type { DatabaseSync } from "node:sqlite";
 import { messageOf } from "tidegate/internal/platform";
 
 export interface Entry {
@@ -13,133 +13,91 @@ export interface Entry {
   readonly cost: number;
 }
 
+const SLICE_MS = 10_000;
+const MAX_UNSAVED = 131_072;
 /** An entry is stored as three numbers in a row, in the order of its fields. */
 const WIDTH = 3;
-const ENTRY_BYTES = WIDTH * Float64Array.BYTES_PER_ELEMENT;
-/** Entries in one read of the file. */
-const BLOCK_LENGTH = 1_024;
-/** Entries that are sorted in memory at once. */
-const RUN_LENGTH = 128 * BLOCK_LENGTH;
 
-/** The position of a merge in one sorted run. */
-interface RunCursor {
-  readonly run: number;
-  readonly rest: Iterator<Entry, undefined>;
-  head: Entry;
-}
+/** The entries of one slice of time, or some of them. */
+type Block = readonly [slice: number, numbers: ArrayLike<number>];
 
-/** A stable sort that can be iterated more than once. A single run needs no file. */
+/** A stable sort. After the last entry, it can be iterated more than once. A small log needs no file. */
 export class ExternalSort {
   #length = 0;
-  /** The entries since the last full run. */
-  readonly #unsorted = new Float64Array(WIDTH * RUN_LENGTH);
-  #file: number | undefined;
+  readonly #unsaved = new Map<number, number[]>();
+  #database: DatabaseSync | undefined;
 
   get length(): number {
     return this.#length;
   }
 
   add({ atMs, caller, cost }: Entry): void {
-    const offset = WIDTH * (this.#length % RUN_LENGTH);
-    this.#unsorted[offset] = atMs;
-    this.#unsorted[offset + 1] = caller;
-    this.#unsorted[offset + 2] = cost;
+    const slice = Math.floor(atMs / SLICE_MS);
+    const numbers = this.#unsaved.get(slice);
+    if (numbers === undefined) this.#unsaved.set(slice, [atMs, caller, cost]);
+    else numbers.push(atMs, caller, cost);
 
     this.#length += 1;
-    if (this.#length % RUN_LENGTH === 0) this.#saveRun();
+    if (this.#length % MAX_UNSAVED === 0) this.#save();
   }
 
-  [Symbol.iterator](): Generator<Entry> {
-    const savedRuns = Array.from({ length: Math.floor(this.#length / RUN_LENGTH) }, (_, run) =>
-      readEntries(this.#readBlocks(run)),
-    );
-    const lastRun = readEntries([this.#sortRun(this.#length % RUN_LENGTH)]);
-    return merge([...savedRuns, lastRun]);
+  *[Symbol.iterator](): Generator<Entry> {
+    let entries: Entry[] = [];
+    let current: number | undefined;
+    for (const [slice, numbers] of this.#listBlocks()) {
+      if (slice !== current) {
+        yield* entries.sort(compareTimes);
+        entries = [];
+        current = slice;
+      }
+      for (let at = 0; at < numbers.length; at += WIDTH) {
+        entries.push({ atMs: numbers[at]!, caller: numbers[at + 1]!, cost: numbers[at + 2]! });
+      }
+    }
+    yield* entries.sort(compareTimes);
   }
 
-  #saveRun(): void {
+  /** Lists the blocks in the order of time, and those of one slice in the order of their arrival. */
+  *#listBlocks(): Generator<Block> {
+    if (this.#database === undefined) {
+      yield* [...this.#unsaved].sort(([a], [b]) => a - b);
+      return;
+    }
+
+    this.#save();
+    const select = this.#database.prepare("SELECT * FROM blocks ORDER BY slice, rowid");
+    for (const { slice, numbers } of select.iterate()) {
+      yield [slice as number, new Float64Array((numbers as Uint8Array).buffer)];
+    }
+  }
+
+  #save(): void {
     try {
-      this.#file ??= openTemporaryFile();
-      writeFileSync(this.#file, this.#sortRun(RUN_LENGTH));
+      this.#database ??= openTemporaryDatabase();
+      const insert = this.#database.prepare("INSERT INTO blocks VALUES (?, ?)");
+      for (const [slice, numbers] of this.#unsaved) insert.run(slice, new Float64Array(numbers));
+      this.#unsaved.clear();
     } catch (cause) {
       const remedy = "set TMPDIR to a writable folder with free space";
       throw new Error(`sorting needs a temporary file (${messageOf(cause)}); ${remedy}`, { cause });
     }
   }
-
-  /** Returns a sorted copy of the first `length` unsorted entries. */
-  #sortRun(length: number): Float64Array {
-    const unsorted = this.#unsorted;
-    const offsets = Array.from({ length }, (_, index) => WIDTH * index);
-    offsets.sort((a, b) => unsorted[a]! - unsorted[b]!);
-
-    const sorted = new Float64Array(WIDTH * length);
-    for (const [index, offset] of offsets.entries()) {
-      for (let field = 0; field < WIDTH; field += 1) {
-        sorted[WIDTH * index + field] = unsorted[offset + field]!;
-      }
-    }
-    return sorted;
-  }
-
-  /** Each block overwrites the one before. */
-  *#readBlocks(run: number): Generator<Float64Array> {
-    const block = new Float64Array(WIDTH * BLOCK_LENGTH);
-    for (let index = 0; index < RUN_LENGTH; index += BLOCK_LENGTH) {
-      readSync(this.#file!, block, { position: ENTRY_BYTES * (run * RUN_LENGTH + index) });
-      yield block;
-    }
-  }
 }
 
-/** Merges sorted runs. A sorted list of cursors does the work of a heap, because few runs of a real log overlap. */
-function* merge(runs: readonly Iterator<Entry, undefined>[]): Generator<Entry> {
-  const cursors: RunCursor[] = [];
-  for (const [run, rest] of runs.entries()) {
-    const head = rest.next().value;
-    if (head !== undefined) cursors.push({ run, rest, head });
-  }
-  cursors.sort(compareCursors);
-
-  for (let first = cursors[0]; first !== undefined; first = cursors[0]) {
-    yield first.head;
-
-    const next = first.rest.next().value;
-    if (next === undefined) {
-      cursors.shift();
-    } else {
-      first.head = next;
-      moveBack(first, cursors);
-    }
-  }
+function compareTimes(a: Entry, b: Entry): number {
+  return a.atMs - b.atMs;
 }
 
-/** Moves the first cursor back to its place in the sorted list. */
-function moveBack(first: RunCursor, cursors: RunCursor[]): void {
-  for (let index = 1; index < cursors.length; index += 1) {
-    const other = cursors[index]!;
-    if (compareCursors(first, other) < 0) return;
-    cursors[index - 1] = other;
-    cursors[index] = first;
-  }
-}
-
-/** At equal times the earlier run comes first, which keeps the sort stable. */
-function compareCursors(a: RunCursor, b: RunCursor): number {
-  return a.head.atMs - b.head.atMs || a.run - b.run;
-}
-
-function* readEntries(blocks: Iterable<Float64Array>): Generator<Entry, undefined> {
-  for (const block of blocks) {
-    for (let at = 0; at < block.length; at += WIDTH)
-      yield { atMs: block[at]!, caller: block[at + 1]!, cost: block[at + 2]! };
-  }
-}
-
-/** The file loses its name at once, so the system frees it when the process ends, even after a crash. */
-function openTemporaryFile(): number {
-  const path = join(tmpdir(), `tidegate-${randomUUID()}`);
-  const file = openSync(path, "wx+", 0o600);
-  unlinkSync(path);
-  return file;
+/** A database without a name is a file that the system frees when the process ends, even after a crash. */
+function openTemporaryDatabase(): DatabaseSync {
+  // Node 22 prints a warning when this module loads, which a small log is spared.
+  const database = new (process.getBuiltinModule("node:sqlite").DatabaseSync)("");
+  // Nothing has to last, so the one transaction is never committed.
+  database.exec(`
+    PRAGMA journal_mode = OFF;
+    CREATE TABLE blocks (slice REAL, numbers BLOB);
+    CREATE INDEX by_slice ON blocks (slice);
+    BEGIN;
+  `);
+  return database;
 }

@@ -64,7 +64,7 @@ const ADDRESS_NAMES = [
 ];
 const FORWARDED_NAMES = ["forwarded", "x_forwarded_for", "http_x_forwarded_for", "x-forwarded-for"];
 
-const TIME_OF_DAY = /^\d\d:\d\d:\d\d/;
+const TIME_OF_DAY = /^\d\d?:\d\d/;
 
 /**
  * Adds the standard names to the fields of a line.

@@ -1,59 +1,47 @@
-// Turns the chunks of a file into lines.
+// Turns the chunks of a log file into text.
 
-import { isUtf8 } from "node:buffer";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
-
-const LINE_FEED = 10;
-const MAX_LINE_BYTES = 16 * 1_048_576;
+import { createDecoder } from "tidegate-schema/text";
+import { RejectedLog } from "./log-sample.ts";
 
 /** The first byte is enough, because no text begins with this control character. */
-function isGzip(bytes: Uint8Array): boolean {
-  return bytes[0] === 0x1f;
-}
+const GZIP = 0x1f;
 
-/** Unpacks a stream if it is packed with gzip. */
-export async function* unpack(chunks: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** The packed formats that we do not read: their first bytes in hex, and a command that unpacks them. */
+const OTHER_PACKERS = [
+  { name: "bzip2", signature: /^425a683.314159/, command: "bzcat" },
+  { name: "xz", signature: /^fd377a585a/, command: "xzcat" },
+  { name: "zstd", signature: /^28b52ffd/, command: "zstdcat" },
+  { name: "lz4", signature: /^04224d18/, command: "lz4cat" },
+  { name: "zip", signature: /^504b0304/, command: "unzip -p" },
+];
+
+/**
+ * Yields the text of a file that is plain, or packed with gzip.
+ * @throws RejectedLog if it is packed in another way.
+ */
+export async function* readText(chunks: AsyncGenerator<Uint8Array>): AsyncGenerator<string> {
   const { done, value: first } = await chunks.next();
   if (done) return;
+  rejectOtherPackers(first);
+
   async function* all() {
     yield first;
     yield* chunks;
   }
-  // The iteration throws the errors of the pipeline.
-  yield* isGzip(first) ? pipeline(all, createGunzip(), () => {}) : all();
+  // The iteration throws the errors of a pipeline.
+  const bytes = first[0] === GZIP ? pipeline(all, createGunzip(), () => {}) : all();
+  yield* pipeline(bytes, createDecoder(), () => {});
 }
 
-/** Returns a sink for chunks of bytes. It calls `onLine` for each line that is not blank. */
-export function splitLines(onLine: (line: string, number: number) => void) {
-  let rest = Buffer.alloc(0);
-  let number = 0;
-  const write = (chunk: Uint8Array) => {
-    const bytes = Buffer.concat([rest, chunk]);
-    const end = bytes.lastIndexOf(LINE_FEED);
-    const lines = end < 0 ? [] : decodeLines(bytes.subarray(0, end));
-    for (let line of lines) {
-      if (line.startsWith("\ufeff")) line = line.slice(1);
-      if (line.endsWith("\r")) line = line.slice(0, -1);
-      number += 1;
-      if (line.trim() !== "") onLine(line, number);
-    }
+function rejectOtherPackers(start: Uint8Array): void {
+  const hex = Buffer.from(start.subarray(0, 8)).toString("hex");
+  const packer = OTHER_PACKERS.find(({ signature }) => signature.test(hex));
+  if (packer === undefined) return;
 
-    rest = bytes.subarray(end + 1);
-    if (rest.length > MAX_LINE_BYTES) {
-      throw new Error(`line ${number + 1} is longer than ${MAX_LINE_BYTES} bytes`);
-    }
-  };
-  return { write, end: () => write(Uint8Array.of(LINE_FEED)) };
-}
-
-/** A line that is not valid UTF-8 is read as Latin-1. */
-function decodeLines(bytes: Buffer): string[] {
-  if (isUtf8(bytes)) return bytes.toString().split("\n");
-  const latin1 = new TextDecoder("latin1");
-  const lines = bytes
-    .toString("binary")
-    .split("\n")
-    .map((line) => Buffer.from(line, "binary"));
-  return lines.map((line) => (isUtf8(line) ? line.toString() : latin1.decode(line)));
+  const orWorkbook = packer.name === "zip" ? "; if it is a workbook, save it as CSV" : "";
+  throw new RejectedLog(
+    `is packed with ${packer.name}; unpack it into a pipe with "${packer.command}", and pass - as the log${orWorkbook}`,
+  );
 }

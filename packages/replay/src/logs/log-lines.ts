@@ -2,157 +2,151 @@
 // a server, or it is the header of a table to which all further lines belong.
 
 import {
+  type BrokenRow,
+  findHeader,
+  type Header,
+  isBlank,
+  isNull,
+  MAX_TITLE_LINES,
+  type Row,
+  RowReader,
+} from "tidegate-schema/table";
+import type { Line } from "tidegate-schema/text";
+import { splitCaddyConsole, splitJsonLine } from "./json-lines.ts";
+import {
   CONVERT_THE_LOG,
+  isSkipped,
   MILLISECOND_NAMES,
-  SERVER_MESSAGE,
   type SkippedLine,
   type SplitLine,
   TIME_NAMES,
   withStandardNames,
 } from "./line-fields.ts";
+import { parseInstant } from "./parse-instant.ts";
 import { splitServerLine } from "./server-formats.ts";
 
 const UNKNOWN_FORMAT =
   "is neither JSON nor in a format of Apache, nginx, HAProxy, Envoy, Istio, AWS load balancers or CloudFront; " +
   `${CONVERT_THE_LOG}, or name the time column of a table with --time`;
+const IN_JSON_ARRAY = `is part of a JSON array; write each request on a line, as jq -c ".[]" does`;
+const IN_JSON_OBJECT = "begins a JSON object with several lines; write it on one, as jq -c does";
+const NOT_TEXT = "has null bytes; save the log as text in UTF-8";
 
 const REQUEST_LINE = /"[A-Z]+ \S+ HTTP\//;
 const W3C_HEADER = /^#fields: *(?<columns>.*)$/;
-/** Caddy's loggers, except for its access log. */
-const OTHER_CADDY_LOGGER = /^(admin|tls|http)\b(?!\.log\.access)/;
-const GO_SOURCE_LINE = /\.go:\d+/;
+/** The first line of an array, or an element with its comma. */
+const ARRAY_LINE = /^\s*(?:\[\s*(?:\{|$)|\{.*\},\s*$)/;
+/** A date or a time of day, in any notation. */
+const DATE_CELL = /\d[-./:]\d+[-./:]\d|^\d+:\d\d|\d,? \d{4}$|^\d+ \w+ \d{4}/;
 
-interface Table {
-  readonly format: string;
-  readonly columns: readonly string[];
-  /** Returns undefined if the row is malformed. */
-  readonly splitValues: (row: string) => string[] | undefined;
+type Content = SplitLine | SkippedLine;
+
+/** Takes the lines of one file, in order. A header, a title or a comment has no content. */
+export class LineSplitter {
+  readonly #timeColumns: readonly string[];
+  readonly #onContent: (content: Content, line: number) => void;
+  #w3cColumns: readonly string[] | undefined;
+  #rows: RowReader | undefined;
+  /** The unknown lines at the top, which may be the title of a table. Undefined once it is clear that they are not. */
+  #title: Line[] | undefined = [];
+
+  /** @param timeColumn the name of the column with the time, if it is unusual. */
+  constructor(timeColumn: string | undefined, onContent: (content: Content, line: number) => void) {
+    this.#timeColumns = [(timeColumn ?? "time").toLowerCase(), ...TIME_NAMES, ...MILLISECOND_NAMES];
+    this.#onContent = onContent;
+  }
+
+  add(line: Line): void {
+    const { text, number } = line;
+    if (this.#rows?.isInQuotes) this.#rows.add(line);
+    else if (text.startsWith("#")) this.#w3cColumns = readW3cHeader(text) ?? this.#w3cColumns;
+    else if (isBlank(text)) return;
+    else if (this.#w3cColumns) this.#onContent(splitW3cRow(text, this.#w3cColumns), number);
+    else if (this.#rows) this.#rows.add(line);
+    else this.#addWithoutTable(line);
+  }
+
+  end(): void {
+    this.#rejectTitle();
+    this.#rows?.end();
+  }
+
+  #addWithoutTable(line: Line): void {
+    const { text, number } = line;
+    const content = splitJsonLine(text) ?? splitServerLine(text) ?? splitCaddyConsole(text);
+    const header = content ? undefined : findHeader(text, (columns) => this.#isHeader(columns));
+
+    if (header) {
+      this.#openTable(header);
+    } else if (!content && this.#title && this.#title.length < MAX_TITLE_LINES) {
+      this.#title.push(line);
+    } else {
+      this.#rejectTitle();
+      this.#onContent(content ?? explainUnknown(text), number);
+    }
+  }
+
+  /** One of the columns must be named like a time. But "Date,2026-01-31" is a line of a title. */
+  #isHeader(columns: readonly string[]): boolean {
+    return (
+      columns.some((name) => this.#timeColumns.includes(name)) &&
+      !columns.some((name) => DATE_CELL.test(name))
+    );
+  }
+
+  #openTable(header: Header): void {
+    const format = header.delimiter === "\t" ? "tab-separated" : "CSV";
+
+    // In a file that was sorted, rows may stand above the header. Unlike a title, they have a time in its column.
+    const [timeColumn = ""] = this.#timeColumns.filter((name) => header.columns.includes(name));
+    const above = new RowReader(header, (row) => {
+      const content = splitRow(row, format);
+      const hasTime = !isSkipped(content) && parseInstant(content.fields(timeColumn)) !== undefined;
+      if (hasTime) this.#onContent(content, row.line);
+    });
+    for (const line of this.#title ?? []) above.add(line);
+    above.end();
+
+    this.#title = undefined;
+    this.#rows = new RowReader(header, (row) => this.#onContent(splitRow(row, format), row.line));
+  }
+
+  #rejectTitle(): void {
+    if (this.#title === undefined) return;
+    for (const { text, number } of this.#title) this.#onContent(explainUnknown(text), number);
+    this.#title = undefined;
+  }
 }
 
-/**
- * Creates a function that splits the lines of one file, in order. A header or a comment has no content.
- * @param timeColumn the name of the column with the time, if it is unusual.
- */
-export function createLineSplitter(
-  timeColumn = "time",
-): (line: string) => SplitLine | SkippedLine | "no-content" {
-  const timeColumns = [timeColumn.toLowerCase(), ...TIME_NAMES, ...MILLISECOND_NAMES];
-  let table: Table | undefined;
+function explainUnknown(text: string): SkippedLine {
+  const isRequest = text.startsWith('{"') || REQUEST_LINE.test(text);
+  if (ARRAY_LINE.test(text)) return { problem: IN_JSON_ARRAY, isRequest };
+  if (text.trim() === "{") return { problem: IN_JSON_OBJECT, isRequest };
+  return { problem: text.includes("\0") ? NOT_TEXT : UNKNOWN_FORMAT, isRequest };
+}
 
-  return (line) => {
-    if (line.startsWith("#")) {
-      table = readW3cHeader(line) ?? table;
-      return "no-content";
-    }
-    if (table !== undefined) return splitRow(line, table);
+function splitRow(row: Row | BrokenRow, format: string): Content {
+  if ("problem" in row) return { problem: row.problem, isRequest: true };
 
-    const content = line.startsWith("{") ? splitJson(line) : splitServerLine(line);
-    if (content !== undefined) return content;
-
-    // A line in no known format may be the header of a table.
-    table = readCsvHeader(line, timeColumns);
-    if (table !== undefined) return "no-content";
-    return { problem: UNKNOWN_FORMAT, isRequest: line.startsWith('{"') || REQUEST_LINE.test(line) };
+  const { columns, cells } = row;
+  const read = (name: string) => {
+    const index = columns.indexOf(name);
+    const cell = index < 0 ? undefined : cells[index];
+    return cell === undefined || isNull(cell) ? undefined : cell;
   };
+  return { format, names: columns, fields: withStandardNames(read) };
 }
 
 /** The W3C format is that of CloudFront, which separates values by tabs, and of IIS, which uses spaces. */
-function readW3cHeader(line: string): Table | undefined {
-  const columns = W3C_HEADER.exec(line.toLowerCase())?.groups?.columns?.trim().split(/\s+/);
-  if (columns === undefined) return undefined;
+function readW3cHeader(text: string): string[] | undefined {
+  return W3C_HEADER.exec(text.toLowerCase())?.groups?.columns?.trim().split(/\s+/);
+}
+
+function splitW3cRow(text: string, columns: readonly string[]): Content {
+  const cells = text.includes("\t") ? text.split("\t") : text.trimEnd().split(" ");
+  if (cells.length === columns.length) return splitRow({ line: 0, columns, cells }, "W3C");
   return {
-    format: "W3C",
-    columns,
-    splitValues: (row) => row.split(row.includes("\t") ? "\t" : " "),
+    problem: `must have ${columns.length} fields like the header, got ${cells.length}`,
+    isRequest: true,
   };
-}
-
-/** A line counts as a header if one of its columns is named like a time. */
-function readCsvHeader(line: string, timeColumns: readonly string[]): Table | undefined {
-  const separator = ["\t", ",", ";"].find((character) => line.includes(character)) ?? ",";
-  const splitValues = (row: string) => splitCsv(row, separator);
-  const columns = splitValues(line.toLowerCase())?.map((name) => name.trim());
-  if (!columns?.some((name) => timeColumns.includes(name))) return undefined;
-  return { format: separator === "\t" ? "tab-separated" : "CSV", columns, splitValues };
-}
-
-function splitRow(row: string, { format, columns, splitValues }: Table): SplitLine | SkippedLine {
-  const values = splitValues(row);
-  if (values?.length !== columns.length) {
-    return {
-      problem: `does not have the ${columns.length} columns of the header`,
-      isRequest: true,
-    };
-  }
-  return {
-    format,
-    names: columns,
-    fields: withStandardNames((name) => values[columns.indexOf(name)]),
-  };
-}
-
-/** Splits a line as in RFC 4180, but without line breaks in quotes. Returns undefined if a quote is not closed. */
-function splitCsv(line: string, separator: string): string[] | undefined {
-  // A cell is in quotes, where "" stands for one quote, or else plain. The separator or the end of the line follows.
-  const quotedCell = '"((?:[^"]|"")*)"';
-  const plainCell = `(?!")([^${separator}]*)`;
-  const cell = new RegExp(`(?:${quotedCell}|${plainCell})(${separator}|$)`, "y");
-
-  const values: string[] = [];
-  for (;;) {
-    const match = cell.exec(line);
-    if (match === null) return undefined;
-
-    const [, quoted, plain = "", terminator] = match;
-    values.push(quoted?.replaceAll('""', '"') ?? plain);
-    if (terminator === "") return values;
-  }
-}
-
-/** Returns undefined if the line is not valid JSON. */
-function splitJson(line: string): SplitLine | SkippedLine | undefined {
-  const values = new Map<string, unknown>();
-  try {
-    flattenInto(values, JSON.parse(line), "");
-  } catch {
-    return undefined;
-  }
-  if (isServerMessage(values)) return SERVER_MESSAGE;
-
-  // In the logs of Go programs, "caller" is a line of their own code.
-  if (GO_SOURCE_LINE.test(String(values.get("caller")))) values.delete("caller");
-  return {
-    format: "JSON",
-    names: [...values.keys()],
-    fields: withStandardNames((name) => values.get(name)),
-  };
-}
-
-/** A dot separates the names of nested fields: "user.id". */
-function flattenInto(values: Map<string, unknown>, object: object, prefix: string): void {
-  for (const [name, value] of Object.entries(object)) {
-    const path = prefix + name.toLowerCase();
-    // Caddy logs each header as a list.
-    if (Array.isArray(value)) values.set(path, value.at(-1));
-    else if (typeof value === "object" && value !== null) flattenInto(values, value, `${path}.`);
-    else values.set(path, value);
-  }
-}
-
-/** Whether a line only looks like a request, or repeats one that has its own line. */
-function isServerMessage(values: ReadonlyMap<string, unknown>): boolean {
-  return isOtherCaddyLog(values) || isRepeatedByPino(values);
-}
-
-function isOtherCaddyLog(values: ReadonlyMap<string, unknown>): boolean {
-  return values.has("ts") && OTHER_CADDY_LOGGER.test(String(values.get("logger")));
-}
-
-/** Fastify repeats a request with its error, and pino-http with each message before the response. */
-function isRepeatedByPino(values: ReadonlyMap<string, unknown>): boolean {
-  if (!values.has("req.remoteaddress")) return false;
-
-  const isFastify = values.has("reqid");
-  if (isFastify) return values.has("res.statuscode") && !values.has("responsetime");
-  return values.has("req.id") && !values.has("res.statuscode");
 }

@@ -1,12 +1,12 @@
 // Turns the lines of a log into requests. It works in two phases: first it collects a sample of lines, from which the
 // fields with the key and the time are chosen. Then it reads the sample and all further lines by those fields.
 
+import { splitLines, type TextSink } from "tidegate-schema/text";
 import { type ChosenFields, chooseFields, type LogFields } from "./choose-fields.ts";
 import { isSkipped, type SkippedLine, type SplitLine } from "./line-fields.ts";
 import { LinePrefixes } from "./line-prefixes.ts";
 import { type LineCounts, type LinePosition, LineTally } from "./line-tally.ts";
-import { splitLines } from "./log-bytes.ts";
-import { createLineSplitter } from "./log-lines.ts";
+import { LineSplitter } from "./log-lines.ts";
 import { RequestCollector, type SortedRequests } from "./logged-requests.ts";
 import { formatInstant, MIN_DATE_MS, readOffset } from "./parse-instant.ts";
 import { readRequest } from "./read-request.ts";
@@ -58,19 +58,33 @@ export class LogReader {
   }
 
   /**
-   * Returns a sink for the bytes of one file, which has its own header and line numbers.
+   * Returns a sink for the text of one file, which has its own header and line numbers.
    * @param file its name in messages, if the log has several files.
    */
-  openFile(file?: string) {
-    const split = createLineSplitter(this.#given.time);
-    return splitLines((text, number) => {
-      const unwrapped = this.#prefixes.unwrap(text);
+  openFile(file?: string): TextSink {
+    let source: string | undefined;
+    let repeated = { number: 0, times: 1 };
+
+    // The splitter may hold back a line until it has seen the next ones.
+    const splitter = new LineSplitter(this.#given.time, (content, number) => {
+      const times = number === repeated.number ? repeated.times : 1;
+      this.#accept({ content, times, source, file, number });
+    });
+    const lines = splitLines(({ text, number, lineBreak }) => {
+      // Files that were joined have a byte order mark each.
+      const unwrapped = this.#prefixes.unwrap(text.startsWith("\ufeff") ? text.slice(1) : text);
       if (unwrapped === undefined) return;
 
-      const { line, times, source } = unwrapped;
-      const content = split(line);
-      if (content !== "no-content") this.#accept({ content, times, source, file, number });
+      source = unwrapped.source;
+      if (unwrapped.times > 1) repeated = { number, times: unwrapped.times };
+      splitter.add({ text: unwrapped.line, number, lineBreak });
     });
+
+    function end(): void {
+      lines.end();
+      splitter.end();
+    }
+    return { write: lines.write, end };
   }
 
   /** @throws RejectedLog if the log has no requests, or too many unreadable ones. */

@@ -15,7 +15,8 @@ const MAX_LISTED_FIELDS = 20;
 /** Returns the names of the fields as the log has them, except for those that are already in use. */
 export function listNames(sample: Sample, inUse: readonly (string | undefined)[]): string[] {
   const names = new Set(sample.flatMap(({ names }) => names));
-  for (const name of inUse) if (name) names.delete(name.toLowerCase());
+  // An empty column of a table has no name.
+  for (const name of ["", ...inUse]) names.delete(name?.toLowerCase() ?? "");
   return [...names].slice(0, MAX_NAMES);
 }
 

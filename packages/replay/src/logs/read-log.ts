@@ -1,8 +1,9 @@
 // Reads the requests of a log from files of any size.
 
 import { whyUnreadable } from "tidegate-schema";
+import { LineTooLong } from "tidegate-schema/text";
 import type { LogFields } from "./choose-fields.ts";
-import { unpack } from "./log-bytes.ts";
+import { readText } from "./log-bytes.ts";
 import { type Log, LogReader } from "./log-reader.ts";
 import { RejectedLog } from "./log-sample.ts";
 
@@ -20,7 +21,7 @@ export async function streamLog(
   for (const file of new Set(files)) {
     try {
       const lines = reader.openFile(files.length > 1 ? file : undefined);
-      for await (const chunk of unpack(open(file))) lines.write(chunk);
+      for await (const text of readText(open(file))) lines.write(text);
       lines.end();
     } catch (error) {
       return { wrong: describeError(error), file };
@@ -35,5 +36,9 @@ export async function streamLog(
 }
 
 function describeError(error: unknown): string {
-  return error instanceof RejectedLog ? error.message : `cannot be read: ${whyUnreadable(error)}`;
+  if (error instanceof RejectedLog) return error.message;
+
+  const remedy =
+    error instanceof LineTooLong ? '; if it is a JSON array, split it with jq -c ".[]"' : "";
+  return `cannot be read: ${whyUnreadable(error)}${remedy}`;
 }

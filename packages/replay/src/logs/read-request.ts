@@ -2,6 +2,14 @@
 
 import { MAX_KEY_LENGTH, MAX_UNITS, show } from "tidegate/internal/options";
 import {
+  adviseOnDate,
+  adviseOnThousands,
+  IS_ROUNDED,
+  isRoundedNumber,
+  readGroupedNumber,
+} from "tidegate-schema";
+import { HAS_INVALID_BYTES, REPLACEMENT } from "tidegate-schema/text";
+import {
   ADDRESS_FIELD,
   type ChosenFields,
   KEY_FIELD,
@@ -14,6 +22,9 @@ import type { LoggedRequest } from "./replay-times.ts";
 
 /** The key of all requests in a log without callers. */
 const EVERYBODY = "all requests";
+
+/** The clock of a replay counts in microseconds, which are exact until the year 2255. */
+const MAX_TIME_MS = Date.UTC(2255, 0);
 
 const MILLISECONDS_FIELD = /(ms|millis)$/i;
 
@@ -58,26 +69,37 @@ export function readRequest(
 
 function readKey(value: unknown, field: string): string | SkippedLine {
   const key = typeof value === "number" ? String(value) : value;
-  if (typeof key === "string" && key.length <= MAX_KEY_LENGTH) return key;
-  return unreadable(
-    `has no key of 1 to ${MAX_KEY_LENGTH} characters in ${show(field)}, got ${show(value)}`,
-  );
+  if (typeof key !== "string" || key.length > MAX_KEY_LENGTH) {
+    return unreadable(
+      `has no key of 1 to ${MAX_KEY_LENGTH} characters in ${show(field)}, got ${show(value)}`,
+    );
+  }
+
+  // Either would merge different callers into one.
+  if (key.includes(REPLACEMENT))
+    return unreadable(`has the key ${show(key)}, which ${HAS_INVALID_BYTES}`);
+  if (isRoundedNumber(key)) return unreadable(`has the key ${show(key)}, which ${IS_ROUNDED}`);
+  return key;
 }
 
 function readTime(value: unknown, field: string, doubts: Set<string>): number | SkippedLine {
   const atMs = parseInstant(value);
-  if (atMs === undefined) {
-    return unreadable(`has no time in ${show(field)} ${INSTANTS}, got ${show(value)}`);
-  }
+  if (atMs === undefined) return rejectTime(value, field);
 
   // A small number counts from the start of the recording, and only the name of its field can tell its unit.
   if (MILLISECONDS_FIELD.test(field) && Number(value) < MIN_DATE_MS) return Number(value);
+  if (atMs > MAX_TIME_MS) return rejectTime(value, field);
   if (atMs < MIN_DATE_MS) {
     doubts.add(
       'has times that are no dates, so they are read as seconds; for milliseconds, name the field "ms"',
     );
   }
   return atMs;
+}
+
+function rejectTime(value: unknown, field: string): SkippedLine {
+  const problem = `has no time in ${show(field)} ${INSTANTS}, got ${show(value)}`;
+  return unreadable(problem, adviseOnDate(value));
 }
 
 function readCost(
@@ -98,13 +120,15 @@ function readCost(
     return 1;
   }
 
-  const units = typeof value === "string" && value.trim() !== "" ? Number(value) : value;
+  const text = typeof value === "string" ? value.trim() : "";
+  const remedy = adviseOnThousands(text);
+  const units = text === "" || remedy ? value : (readGroupedNumber(text) ?? Number(text));
   if (typeof units === "number" && Number.isInteger(units) && units >= 0 && units <= MAX_UNITS) {
     return units;
   }
-  return unreadable(`has no whole number of units in ${show(field)}, got ${show(value)}`);
+  return unreadable(`has no whole number of units in ${show(field)}, got ${show(value)}`, remedy);
 }
 
-function unreadable(problem: string): SkippedLine {
-  return { problem, isRequest: true };
+function unreadable(problem: string, remedy?: string): SkippedLine {
+  return { problem: remedy ? `${problem}; ${remedy}` : problem, isRequest: true };
 }

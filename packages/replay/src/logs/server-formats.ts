@@ -60,6 +60,11 @@ const CLOUDFRONT = defineFormat("CloudFront", [
   String.raw`(?<host>\S+)\t(?<path>\S+)\t(?<status>\d+)`, // example.org /index.html 200
 ]);
 
+/** Traefik ends Apache's format with the number of the request, its router, its server and the duration. */
+const TRAEFIK_END = / \d+ "[^"]*" "[^"]*" \d+ms\s*$/;
+/** In place of the client, Traefik logs the whole X-Forwarded-For of a trusted proxy: "203.0.113.9, 192.0.2.1". */
+const EARLIER_HOPS = /^(?:[^\s,]+, ?)+/;
+
 const FORMATS = [APACHE, AWS_LOAD_BALANCER, ENVOY, HAPROXY, CLOUDFRONT];
 
 type ReadGroup = (name: string) => string | undefined;
@@ -70,8 +75,11 @@ const NO_CLIENT: ClientFields = { fields: {} };
 export function splitServerLine(line: string): SplitLine | SkippedLine | undefined {
   if (ERROR_LINE.test(line)) return SERVER_MESSAGE;
 
+  const isTraefik = line.trimEnd().endsWith("ms") && TRAEFIK_END.test(line);
+  const text = isTraefik ? line.replace(EARLIER_HOPS, "") : line;
+
   for (const { format, pattern, groupIndexes } of FORMATS) {
-    const match = pattern.exec(line);
+    const match = pattern.exec(text);
     if (match === null) continue;
 
     return toSplitLine(format, (name) => {

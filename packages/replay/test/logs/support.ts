@@ -1,6 +1,7 @@
 // Reads logs from strings, and has the parts that example logs are made of.
 
 import assert from "node:assert/strict";
+import { decodeText } from "tidegate-schema/text";
 import type { LogFields } from "../../src/logs/choose-fields.ts";
 import { type Log, LogReader } from "../../src/logs/log-reader.ts";
 import { RejectedLog } from "../../src/logs/log-sample.ts";
@@ -23,7 +24,7 @@ export function readLog(bytes: Uint8Array, fields: LogFields = {}): Log | { wron
   try {
     const reader = new LogReader(fields);
     const lines = reader.openFile();
-    lines.write(bytes);
+    lines.write(decodeText(bytes));
     lines.end();
     return reader.finish();
   } catch (error) {

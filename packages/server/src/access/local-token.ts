@@ -1,10 +1,11 @@
 // The admin token of a service whose configuration names no admin. It is kept in a file that only its owner can read.
 // The file belongs to the user and not to a data directory, so that commands find it from any working directory.
 
-import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { linkSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { messageOf } from "tidegate/internal/platform";
 import { drawBytes, type Logger } from "tidegate-control/base";
+import { readTextFile } from "tidegate-schema/text";
 import { createToken } from "./token.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -47,7 +48,7 @@ function findTokenFile({ XDG_STATE_HOME, LOCALAPPDATA, HOME }: Environment): str
 }
 
 function readTokenFile(file: string): string {
-  const token = readFileSync(file, "utf8").trim();
+  const token = readTextFile(file).trim();
   if (/^[!-~]{16,}$/.test(token)) return token;
   throw new Error(`${file} holds no valid token; delete it to get a new one`);
 }

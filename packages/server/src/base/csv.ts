@@ -12,6 +12,11 @@ export function writeCsvLine(cells: readonly (string | number | undefined)[]): s
   return `${written.join()}\n`;
 }
 
+/** Whether writeCsvLine() puts an apostrophe in front of a cell. */
+export function looksLikeFormula(text: string): boolean {
+  return FORMULA.test(text);
+}
+
 function writeText(text: string): string {
   const escaped = FORMULA.test(text) ? `'${text}` : text;
   return PLAIN_CELL.test(escaped) ? escaped : `"${escaped.replaceAll('"', '""')}"`;

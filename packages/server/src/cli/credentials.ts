@@ -1,13 +1,13 @@
 // The token and the certificates with which commands call a service. They come from the environment, because other
 // users of a machine can read a command line.
 
-import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
 import { HAS_PLACEHOLDER, hasPlaceholder } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import { ADMIN_TOKEN_VARIABLE } from "../access/environment-tokens.ts";
 import { readLocalToken } from "../access/local-token.ts";
+import { readPem } from "../config/read-pem.ts";
 import { CommandError, type Context } from "./context.ts";
 
 /** The token of a client as a header, and its certificates in PEM. */
@@ -60,7 +60,7 @@ function readTlsFiles({ environment, directory }: Context): Credentials["tls"] {
     const name = environment[variable]?.trim();
     if (!name) continue;
     try {
-      tls[option] = readFileSync(resolve(directory, name), "utf8");
+      tls[option] = readPem(resolve(directory, name));
       // Validating after each file lets the error name the variable at fault.
       createSecureContext(tls);
     } catch (error) {

@@ -1,79 +1,88 @@
 // The file of `overridesFile`: a header line, and a row for each key with its plan.
 
 import type { OverrideOptions } from "tidegate";
-import { show } from "tidegate/internal/options";
+import { ownCopy, show } from "tidegate/internal/options";
 import { toIso } from "tidegate-control/base";
-import { type CsvProblem, csvError, readCsv } from "./read-csv.ts";
+import { isRoundedNumber } from "tidegate-schema";
+import { isNull, type Row } from "tidegate-schema/table";
+import type { Line } from "tidegate-schema/text";
+import { looksLikeFormula, writeCsvLine } from "../base/csv.ts";
+import { CsvError, readCell, readCsv } from "./read-csv.ts";
 
-const COLUMNS = ["key", "plan", "until"] as const;
+const COLUMNS = ["key", "plan", "until"];
 const NEEDS_HEADER = "the first line must name the columns key, plan and, if needed, until";
 
-/** A key with only these characters needs no quotes. */
-const PLAIN_KEY = /^[\w.:@/*|+-]+$/;
-/** Such as "2027-01-31 12:00:00+01". */
-const SQL_TIME = /^(?<day>[\d-]{10}) (?<time>[\d:.]+) ?(?<hours>[+-]\d\d)(?<minutes>:\d\d)?$/;
-
 /** The first line of a file that has the rows of `writeCsvRows`. */
-export const CSV_HEADER = `${COLUMNS.join()}\n`;
+export const CSV_HEADER = writeCsvLine(COLUMNS);
 
-/** Whether an override can be a row. UTF-8 cannot encode a key with half of a surrogate pair. */
+/** Whether an override can be a row, which both a spreadsheet and readCsvRows() take for what it is. */
 export function fitsCsv({ key, plan, limits }: OverrideOptions): boolean {
-  return plan !== undefined && limits === undefined && key.isWellFormed();
+  if (plan === undefined || limits !== undefined) return false;
+
+  // UTF-8 cannot encode half of a surrogate pair.
+  return key.isWellFormed() && !looksLikeFormula(key) && !isRoundedNumber(key);
 }
 
 /** Returns a line for each override. All must pass `fitsCsv`. */
 export function writeCsvRows(overrides: readonly OverrideOptions[]): string {
-  const lines = overrides.map(({ key, plan, until = "" }) => {
-    const field = PLAIN_KEY.test(key) ? key : `"${key.replaceAll('"', '""')}"`;
-    const end = typeof until === "number" ? toIso(until) : until.trim();
-    return `${field},${plan},${end}\n`;
-  });
+  const lines = overrides.map(({ key, plan, until = "" }) =>
+    writeCsvLine([key, plan, typeof until === "number" ? toIso(until) : until.trim()]),
+  );
   return lines.join("");
 }
 
-/** A row as it is written. Its values are not checked. */
+/** Its values are not checked. */
 export type CsvRow = { readonly key: string; readonly plan: string; readonly until?: string };
 
-/** Calls `add` for each row, with its first line. Returns the problem that has ended the reading, if any. */
+/**
+ * Calls `add` for each row, with its first line. Returns the problem that has ended the reading, if any.
+ * @param plans the names of the policy's plans.
+ */
 export function readCsvRows(
-  bytes: Buffer,
+  bytes: Uint8Array,
+  plans: readonly string[],
   add: (row: CsvRow, line: number) => void,
-): CsvProblem | undefined {
-  let columns: string[] | undefined;
-  const problem = readCsv(bytes, (fields, { line, delimiter }) => {
-    const isBlank = fields.every((field) => field === "");
-    if (columns === undefined) columns = readHeader(fields, delimiter);
-    else if (!isBlank) add(readRow(fields, columns), line);
+): CsvError | undefined {
+  const isRow = (row: Row) => findPlan(readCell(row, "plan"), plans) !== undefined;
+
+  return readCsv(bytes, { isHeader, isRow, replaceHeader: rejectFirstLine }, (row) => {
+    rejectUnnamedCell(row);
+    const writtenPlan = readCell(row, "plan");
+    const plan = findPlan(writtenPlan, plans);
+    // A database has no plan for this customer.
+    if (plan === undefined && isNull(writtenPlan)) return;
+
+    // The key is a slice of the file, which it would keep in memory.
+    const override = { key: ownCopy(readCell(row, "key")), plan: plan ?? writtenPlan };
+    const until = readCell(row, "until");
+    const hasEnd = until !== "" && !isNull(until) && until !== "infinity";
+    add(hasEnd ? { ...override, until } : override, row.line);
   });
-
-  if (problem !== undefined || columns !== undefined) return problem;
-  return { message: `${NEEDS_HEADER}, but the file is empty`, line: 1 };
 }
 
-/** Returns the names of the columns, which may come in any order. */
-function readHeader(fields: readonly string[], delimiter: string): string[] {
-  const columns = fields.map((name) => name.trim().toLowerCase());
-  const sorted = columns.toSorted().join();
-  if (sorted === "key,plan" || sorted === "key,plan,until") return columns;
-  throw csvError(`${NEEDS_HEADER}, got ${show(fields.join(delimiter))}`);
+/** The columns may come in any order. An unknown one may be a misspelt "until", so it is not ignored. */
+function isHeader(columns: readonly string[]): boolean {
+  const names = columns.filter((name) => name !== "").sort();
+  return names.join() === "key,plan" || names.join() === "key,plan,until";
 }
 
-function readRow(fields: readonly string[], columns: readonly string[]): CsvRow {
-  if (fields.length !== columns.length) {
-    throw csvError(
-      `the row must have ${columns.length} fields like the header, got ${fields.length}`,
-    );
-  }
-
-  const [key = "", plan = "", until] = COLUMNS.map((name) => fields[columns.indexOf(name)]);
-  return until ? { key, plan, until: sqlTimeToIso(until) } : { key, plan };
+function rejectFirstLine(line: Line | undefined): never {
+  if (line === undefined) throw new CsvError(`${NEEDS_HEADER}, but the file is empty`, 1);
+  throw new CsvError(`${NEEDS_HEADER}, got ${show(line.text)}`, line.number);
 }
 
-/** Any other notation is returned as it is. */
-function sqlTimeToIso(text: string): string {
-  const groups = SQL_TIME.exec(text)?.groups;
-  if (groups === undefined) return text;
+/** It may be the end of the plan. */
+function rejectUnnamedCell({ columns, cells, line }: Row): void {
+  const unnamed = cells.find((cell, index) => cell !== "" && columns[index] === "");
+  if (unnamed === undefined) return;
+  throw new CsvError(`${show(unnamed)} is in a column without a name: name it, or delete it`, line);
+}
 
-  const { day, time, hours, minutes = ":00" } = groups;
-  return `${day}T${time}${hours}${minutes}`;
+/** A spreadsheet turns "pro" into "Pro". So the case only matters if several plans differ in nothing else. */
+function findPlan(written: string, plans: readonly string[]): string | undefined {
+  const exact = plans.find((plan) => plan === written);
+  if (exact !== undefined) return exact;
+
+  const similar = plans.filter((plan) => plan.toLowerCase() === written.trim().toLowerCase());
+  return similar.length === 1 ? similar[0] : undefined;
 }

@@ -1,11 +1,12 @@
 // The settings that name files of TLS, and the check of these files before the service listens.
 
 import { createPrivateKey, KeyObject, X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
+import { createSecureContext } from "node:tls";
 import { optional, whyUnreadable } from "tidegate-schema";
 import { fileName } from "./file-name.ts";
 import type { Loading } from "./loading.ts";
+import { DamagedPem, readPem } from "./read-pem.ts";
 
 /** Declares a setting that names a file in PEM. */
 export function pemFile(description: string) {
@@ -17,7 +18,7 @@ const AUTHORITY = { expected: "a file with a CA certificate in PEM", parse: pars
 
 /** The kind of each file, by the name of its setting in a section. */
 const FILE_KINDS = {
-  cert: { expected: "a file with a certificate in PEM", parse: parseCertificate },
+  cert: { expected: "a file with a certificate in PEM", parse: parseChain },
   key: { expected: "a file with an unencrypted private key in PEM", parse: createPrivateKey },
   ca: AUTHORITY,
   clientCa: AUTHORITY,
@@ -49,6 +50,13 @@ export function checkPemFiles<Section extends PemFiles>(
   return { ...section, ...paths };
 }
 
+/** Loads the chain as a server will, which also rejects a key that is too short. Returns its first certificate. */
+function parseChain(pem: string): X509Certificate {
+  const certificate = parseCertificate(pem);
+  createSecureContext({ cert: pem });
+  return certificate;
+}
+
 /** Returns undefined after reporting a problem. */
 function parseFile(
   sectionName: string,
@@ -59,10 +67,11 @@ function parseFile(
   const kind = FILE_KINDS[setting];
   let pem: string | undefined;
   try {
-    pem = readFileSync(path, "utf8");
+    pem = readPem(path);
     return kind.parse(pem);
   } catch (error) {
-    const expected = pem === undefined ? "a file that can be read" : kind.expected;
+    const isRead = pem !== undefined || error instanceof DamagedPem;
+    const expected = isRead ? kind.expected : "a file that can be read";
     // The message must not contain the text of the file, which may be the private key.
     const got = `${JSON.stringify(path)}: ${whyUnreadable(error)}`;
     loading.report(`${sectionName}.${setting}`, { expected, got });
@@ -72,7 +81,7 @@ function parseFile(
 
 /** Returns the section with the contents of its files in place of their paths. Pass a `clientCa` as `ca`. */
 export function readPemFiles<Section extends PemFiles>(section: Section): Section {
-  const contents = filesIn(section).map(([setting, path]) => [setting, readFileSync(path, "utf8")]);
+  const contents = filesIn(section).map(([setting, path]) => [setting, readPem(path)]);
   const read = { ...section, ...Object.fromEntries(contents) };
 
   // This throws for an empty file, with which Node would trust all public authorities.

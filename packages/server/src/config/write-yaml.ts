@@ -1,32 +1,31 @@
-// Writes plain data as YAML. The package yaml takes ten seconds for 100,000 overrides, and 40 ms to load.
+// Writes plain data as YAML, in the layout of our examples.
 
-import { escapeUnicode } from "../base/words.ts";
+import { COLLECTION_STYLE, type DumpOptions, dump, type Node, visit } from "js-yaml";
 
-/** Words, durations and rates that need no quotes. */
-const PLAIN = /^(?!(true|false|null|yes|no|on|off)$)([a-z][\w-]*|\d+\/?\d*(ms|[smhd]))$/;
-/** Characters that JSON allows in a string, and YAML does not. */
-const ONLY_IN_JSON = /[\x7f-\x9f\u2028\u2029\ufeff-\uffff]/g;
+/** No line is folded, so that a value also fits into a comment. `skipInvalid` leaves out undefined fields. */
+const LAYOUT: DumpOptions = {
+  lineWidth: -1,
+  noRefs: true,
+  skipInvalid: true,
+  flowBracketPadding: true,
+  quoteStyle: "double",
+};
 
-/** Writes a map in YAML, with a line for each item of a list. */
+/** Writes a map with a line for each item of a list. */
 export function writeBlock(map: object, indent: string): string {
-  const lines = Object.entries(map).map(([name, value]) => {
-    if (value === undefined) return "";
-    const start = `${indent}${writeFlow(name)}:`;
-    if (typeof value !== "object" || Object.keys(value).length === 0) {
-      return `${start} ${writeFlow(value)}\n`;
-    }
-    if (!Array.isArray(value)) return `${start}\n${writeBlock(value, `${indent}  `)}`;
-    return `${start}\n${value.map((item) => `${indent}  - ${writeFlow(item)}\n`).join("")}`;
+  const text = dump(map, {
+    ...LAYOUT,
+    transform: (documents) => visit(documents, putItemsOnOneLine),
   });
-  return lines.join("");
+  return text.replace(/^(?=.)/gm, indent);
 }
 
-/** Writes a value on one line, such as `{ key: acme, plan: pro }`. */
-export function writeFlow(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(writeFlow).join(", ")}]`;
-  if (typeof value === "string" && PLAIN.test(value)) return value;
-  if (typeof value !== "object") return JSON.stringify(value).replace(ONLY_IN_JSON, escapeUnicode);
+/** Writes a map or a list on one line, such as `{ key: acme, plan: pro }`. */
+export function writeFlow(value: object): string {
+  return dump(value, { ...LAYOUT, flowLevel: 0 }).trimEnd();
+}
 
-  const entries = Object.entries(value!).filter(([, field]) => field !== undefined);
-  return `{ ${entries.map(([name, field]) => `${name}: ${writeFlow(field)}`).join(", ")} }`;
+function putItemsOnOneLine(node: Node): undefined {
+  if (node.kind !== "sequence") return;
+  for (const item of node.items) if (item.kind === "mapping") item.style = COLLECTION_STYLE.FLOW;
 }

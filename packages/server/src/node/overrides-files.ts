@@ -2,7 +2,13 @@
 
 import { readFileSync, statSync } from "node:fs";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { canonicalKey, describeProblem, didYouMean, show } from "tidegate/internal/options";
+import {
+  canonicalKey,
+  describeProblem,
+  didYouMean,
+  ownCopy,
+  show,
+} from "tidegate/internal/options";
 import { overrideEntries, parsePart, type ReportProblem, whyUnreadable } from "tidegate-schema";
 import { MAX_FILE_BYTES } from "../config/find-file.ts";
 import type { Loading } from "../config/loading.ts";
@@ -27,18 +33,18 @@ export function appendOverrideRows(
 
   /** Adds the row to the list, or returns why it does not. */
   function tryToAdd(row: CsvRow, line: number): string[] {
-    const problems = findFieldProblems(row);
+    const { override, problems } = validateFields(row);
     // Invalid plans are reported already. No row can be checked against them, or be used.
     if (!arePlansValid) return problems;
 
     if (!Object.hasOwn(plans, row.plan)) {
       problems.push(describeUnknownPlan(row.plan, name, Object.keys(plans)));
     }
-    return problems.length > 0 ? problems : list.tryToAdd(row, line);
+    return problems.length > 0 ? problems : list.tryToAdd(override, line);
   }
 
   const problems = new RowProblems(file, loading);
-  const syntaxError = readCsvRows(bytes, (row, line) => {
+  const syntaxError = readCsvRows(bytes, Object.keys(plans), (row, line) => {
     for (const message of tryToAdd(row, line)) problems.report(message, line);
   });
   if (syntaxError !== undefined) problems.report(syntaxError.message, syntaxError.line);
@@ -103,13 +109,14 @@ class OverrideList {
   }
 }
 
-function findFieldProblems({ key, until }: OverrideOptions): string[] {
-  const messages: string[] = [];
-  const report: ReportProblem = (problem) => messages.push(describeProblem(problem));
+/** The override has its time in the notation of the library. */
+function validateFields(row: CsvRow): { override: CsvRow; problems: string[] } {
+  const problems: string[] = [];
+  const report: ReportProblem = (problem) => problems.push(describeProblem(problem));
 
-  parsePart(overrideEntries.key, key, report, ["key"]);
-  if (until) parsePart(overrideEntries.until, until, report, ["until"]);
-  return messages;
+  parsePart(overrideEntries.key, row.key, report, ["key"]);
+  const until = row.until && parsePart(overrideEntries.until, row.until, report, ["until"]);
+  return { override: until ? { ...row, until: ownCopy(until) } : row, problems };
 }
 
 function describeUnknownPlan(plan: string, policy: string, knownPlans: readonly string[]): string {

@@ -174,7 +174,7 @@ test("rows that are written page by page are read back, whatever their keys are"
       const rows: object[] = [];
       const bytes = Buffer.from(CSV_HEADER + pages.map(writeCsvRows).join(""));
 
-      const problem = readCsvRows(bytes, (readRow) => rows.push(readRow));
+      const problem = readCsvRows(bytes, ["pro"], (readRow) => rows.push(readRow));
 
       assert.equal(problem, undefined);
       assert.deepEqual(rows, pages.flat());

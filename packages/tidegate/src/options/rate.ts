@@ -25,6 +25,8 @@ const EXPECTED_RANGE =
 
 /** Captures the complete number at the beginning, and the rest: "1,000" and "/s". */
 const AMOUNT_AND_REST = /^(?<amountText>\d[\d.,_]*)(?![\d.,_])\s*(?<rest>.+)$/s;
+/** "1.000" is one in some countries, and a thousand in others. */
+const THOUSANDS_POINT = /^[1-9]\d{0,2}\.\d{3}$/;
 /** Captures an optional name before "/" or "per", and the period after it: "requests per second". */
 const NAME_AND_PERIOD = /^(?<name>[a-z]*?)\s*(?:\/|\bper(?![a-z_]))\s*(?<text>.*)$/is;
 /** Captures the unit of the period in an abbreviation such as "rps". */
@@ -48,7 +50,9 @@ export function parseRate(field: FieldName, value: unknown): Rate {
   const { amountText = "", rest = "" } = match.groups ?? {};
 
   const amount = readNumber(amountText);
-  if (amount === undefined) throw malformed(explainUnreadableAmount(amountText));
+  if (amount === undefined || THOUSANDS_POINT.test(amountText)) {
+    throw malformed(explainUnreadableAmount(amountText));
+  }
 
   const period = findPeriod(rest);
   const read = `read ${amountText}`;
@@ -90,7 +94,7 @@ function judgeAmount(amount: DecimalNumber, period: Period, periodMs: number): s
 }
 
 function explainUnreadableAmount(amount: string): string {
-  const what = amount.includes(",") ? "ambiguous" : "not a number";
+  const what = amount.includes(",") || THOUSANDS_POINT.test(amount) ? "ambiguous" : "not a number";
   return `${show(amount)} is ${what}: thousands are written "1000", "1,000" or "1_000"`;
 }
 

@@ -1,8 +1,5 @@
 // The admin commands that change something. Each export takes the arguments of its command, and returns the output.
 
-import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
-import { load } from "js-yaml";
 import type { PolicyOptions } from "tidegate";
 import {
   editsBetween,
@@ -18,6 +15,7 @@ import { type AdminClient, policyPath } from "./admin-client.ts";
 import { writeSavedChange } from "./admin-report.ts";
 import { completeOverride, parseLimit, withLimits } from "./limit-option.ts";
 import { writeNodes } from "./nodes-report.ts";
+import { readPolicyFile } from "./policy-file.ts";
 
 /** A policy that only the service will validate, so anything may be missing. */
 type Draft = Partial<PolicyOptions>;
@@ -30,7 +28,7 @@ export async function setPolicy(client: AdminClient, policy: string): Promise<st
   }
 
   const current = await findPolicy(client, policy);
-  const original = file === undefined ? current?.definition : readPolicyFile(client, file);
+  const original = file === undefined ? current?.definition : readPolicyFile(file, client.context);
   const definition = applyOptions(client, policy, original);
   if (dryRun) return previewPolicy(client, policy, current?.definition, definition);
 
@@ -43,10 +41,6 @@ export async function setPolicy(client: AdminClient, policy: string): Promise<st
   const wasChangedAtRunTime = current?.origin !== undefined;
   const before = wasChangedAtRunTime && limit ? `Before: ${current.summary}\n` : "";
   return client.format(change, () => writeSavedChange(change, before));
-}
-
-function readPolicyFile({ context }: AdminClient, file: string): Draft {
-  return load(readFileSync(resolve(context.directory, file), "utf8")) as Draft;
 }
 
 /** Applies --limit, --only and --shadow. */

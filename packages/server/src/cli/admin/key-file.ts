@@ -5,12 +5,10 @@ import { resolve } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { show } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
+import { findHeader } from "tidegate-schema/table";
 import { unescapeFormula } from "../../base/csv.ts";
-import { csvError, readCsv } from "../../config/read-csv.ts";
+import { CsvError, type CsvFormat, readCell, readCsv } from "../../config/read-csv.ts";
 import type { Context } from "../context.ts";
-
-/** A space beside a key, or a CR inside it, would make it another key, whose usage is 0. */
-const CSV_OPTIONS = { trim: true, record_delimiter: ["\r\n", "\n", "\r"] };
 
 const NEEDS_HEADER =
   'the line has several fields: name a column "key" in the first line, or put quotes around the key';
@@ -22,40 +20,31 @@ const NEEDS_HEADER =
 export async function readKeyFile(file: string, context: Context): Promise<string[]> {
   const name = file === "-" ? "the standard input" : file;
   const keys = new Set<string>();
-  let header: string[] | undefined;
+  let hasHeader = true;
 
-  function addRecord(fields: string[]): void {
-    if (fields.every((field) => field === "")) return;
+  const format: CsvFormat = {
+    isHeader: (columns) => columns.includes("key"),
+    // In a plain list, a title cannot be told from a key.
+    isRow: ({ columns }) => columns.length === 1,
+    replaceHeader(firstLine) {
+      const first = firstLine && findHeader(firstLine.text, (columns) => columns.length > 1);
+      if (first) throw new CsvError(NEEDS_HEADER, firstLine.number);
 
-    const isFirst = header === undefined && keys.size === 0;
-    const names = isFirst ? fields.map((field) => field.toLowerCase()) : [];
-    if (names.includes("key")) header = names;
-    else keys.add(header === undefined ? readLine(fields) : readRow(fields, header));
-  }
+      hasHeader = false;
+      return { delimiter: ",", columns: ["key"] };
+    },
+  };
 
-  const problem = readCsv(await readBytes(file, context), addRecord, CSV_OPTIONS);
+  const problem = readCsv(await readBytes(file, context), format, (row) => {
+    const key = readCell(row, "key");
+    if (key === "") throw new CsvError("the row has no key", row.line);
+    // The file may be an earlier output of the command.
+    keys.add(hasHeader ? unescapeFormula(key) : key);
+  });
   if (problem !== undefined) throw new Error(`${name}, line ${problem.line}: ${problem.message}`);
   // The program in front of a pipe may have failed.
   if (keys.size === 0) throw new Error(`${name} has no keys`);
   return [...keys];
-}
-
-function readLine([key = "", ...others]: readonly string[]): string {
-  if (others.length > 0) throw csvError(NEEDS_HEADER);
-  return key;
-}
-
-function readRow(fields: readonly string[], header: readonly string[]): string {
-  if (fields.length !== header.length) {
-    throw csvError(
-      `the row must have ${header.length} fields like the header, got ${fields.length}`,
-    );
-  }
-
-  const key = fields[header.indexOf("key")];
-  if (!key) throw csvError("the row has no key");
-  // The file may be an earlier output of the command.
-  return unescapeFormula(key);
 }
 
 async function readBytes(file: string, { directory, openStdin }: Context): Promise<Buffer> {

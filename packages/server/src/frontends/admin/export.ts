@@ -2,6 +2,7 @@
 // A policy may have 100,000 overrides, so the writers are generators that yield after each, to let checks run.
 
 import type { OverrideOptions } from "tidegate";
+import { show } from "tidegate/internal/options";
 import { defineOverride, type LivePolicy } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
@@ -103,7 +104,7 @@ function* listNotes(
   const isFromCode = policies.publishedPolicyOf(name) !== undefined;
 
   if (overridesFile !== undefined) {
-    yield `If another program writes ${writeFlow(overridesFile)}, keep that name instead.`;
+    yield `If another program writes ${show(overridesFile)}, keep that name instead.`;
   }
   if (isFromCode) yield "From the code of an application, which reads no file. Keep its changes.";
   if (isImported) yield "Changed at run time. It replaces the policy of envoy.files or envoy.xds.";

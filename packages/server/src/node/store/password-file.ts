@@ -4,9 +4,16 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { HAS_PLACEHOLDER, hasPlaceholder, show } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
+import { decodeText, HAS_INVALID_BYTES, hasInvalidBytes } from "tidegate-schema/text";
 import type { Loading } from "../../config/loading.ts";
 
-export const readPassword = (path: string) => readFileSync(path, "utf8").replace(/\r?\n$/, "");
+/** @throws if the file cannot be read as text. */
+export function readPassword(path: string): string {
+  const bytes = readFileSync(path);
+  const text = decodeText(bytes);
+  if (hasInvalidBytes(bytes, text)) throw new Error(`it ${HAS_INVALID_BYTES}`);
+  return text.replace(/[\r\n]+$/, "");
+}
 
 /** Reports a file without a usable password. Returns its full path. */
 export function checkPasswordFile(file: string, loading: Loading): string {
@@ -20,6 +27,12 @@ export function checkPasswordFile(file: string, loading: Loading): string {
     const password = readPassword(path);
     if (password === "") report("it is empty");
     if (hasPlaceholder(password)) report(`it ${HAS_PLACEHOLDER}`);
+    // On Windows, `echo secret > file` writes the space. But a password may have one.
+    if (password !== password.trim()) {
+      loading.warnings.push(
+        "the password in redis.passwordFile begins or ends with a space, which is part of it",
+      );
+    }
   } catch (error) {
     report(whyUnreadable(error));
   }

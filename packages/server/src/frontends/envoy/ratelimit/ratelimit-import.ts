@@ -3,15 +3,27 @@
 
 import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
-import { below, type FileProblem, parse, type SchemaProblem } from "tidegate-schema";
+import {
+  below,
+  type FileProblem,
+  formatProblem,
+  type Path,
+  parse,
+  type SchemaProblem,
+} from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
 import type { Domain } from "../envoy-settings.ts";
 import { reportRepeats, ruleIdOf } from "../rule-schema.ts";
 import { DomainImport, ImportedPolicies } from "./domain-import.ts";
 import { ExtrasWarnings } from "./extras-warnings.ts";
-import { type RatelimitFile, type RatelimitRule, ratelimitFile } from "./ratelimit-schema.ts";
+import {
+  isMisplacedKey,
+  type RatelimitFile,
+  type RatelimitRule,
+  ratelimitFile,
+} from "./ratelimit-schema.ts";
 
-const YAML_OPTIONS = {
+export const YAML_OPTIONS = {
   requiredContent: "`domain`",
   maxBytes: 8 * 2 ** 20,
   maxValues: 500_000,
@@ -29,6 +41,7 @@ export class RatelimitImport {
   readonly #domains = new Map<string, DomainImport>();
   readonly #policies = new ImportedPolicies();
   readonly #extrasWarnings = new ExtrasWarnings();
+  readonly #fileWarnings: FileProblem[] = [];
   readonly #keepsExtras: boolean;
 
   /** @param keepsExtras whether rules keep their settings for metrics and metadata. If not, these cause a warning. */
@@ -42,7 +55,12 @@ export class RatelimitImport {
     if (file.data === undefined) return file.problems;
 
     const parsed = parse(ratelimitFile, file.data);
-    const problems = [...file.problems, ...parsed.problems.map((problem) => file.locate(problem))];
+    const problems = [...file.problems];
+    for (const warning of file.warnings) this.#fileWarnings.push(warning);
+    for (const problem of parsed.problems) {
+      if (isMisplacedKey(problem)) this.#fileWarnings.push(warnOfMisplacedKey(problem.path, file));
+      else problems.push(file.locate(problem));
+    }
     if (parsed.value === undefined) return problems;
 
     // The schema has found the repeats within this file. This finds those of an earlier file.
@@ -77,7 +95,7 @@ export class RatelimitImport {
   /** @param callerWarnings are appended to the warnings of the import. */
   finish(callerWarnings: readonly string[]): ImportedLimits {
     const domains = new Map<string, Domain>();
-    const warnings = this.#extrasWarnings.list();
+    const warnings = [...this.#fileWarnings.map(formatProblem), ...this.#extrasWarnings.list()];
 
     for (const [name, domainImport] of this.#domains) {
       const { domain, unknownLimitNames } = domainImport.finish();
@@ -92,4 +110,9 @@ export class RatelimitImport {
     const policies = this.#policies.byName;
     return { domains, policies, warnings: [...new Set(warnings), ...callerWarnings] };
   }
+}
+
+function warnOfMisplacedKey(path: Path, file: YamlFile): FileProblem {
+  const message = `${path.at(-1)} has no effect on this level, as in envoyproxy/ratelimit: check its indentation`;
+  return { message, position: file.findPosition(path, true) };
 }

@@ -11,14 +11,18 @@ import {
   type OutputOf,
   optional,
   parse,
+  parsePart,
   type ReportProblem,
   recursive,
   refine,
   type Schema,
+  type SchemaProblem,
   type SectionOf,
   section,
+  spellingOf,
   text,
   whole,
+  withRun,
 } from "tidegate-schema";
 import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "../rule-schema.ts";
 import { MAX_UINT32, UNITS } from "../units.ts";
@@ -38,12 +42,28 @@ const unit = checkedText((field, value) => {
   return UNITS.find((unit) => unit.name === name) ?? null;
 });
 
+/** Go's spellings of a whole number, once its underscores are gone. */
+const GO_INTEGER = /^\+?(?:(?<octal>0[0-7]+)|\d+|0x[\da-f]+|0o[0-7]+|0b[01]+)$/i;
+
+/** A whole number as the YAML parser of envoyproxy/ratelimit reads it: 10_00 is a thousand, and 010 is eight. */
+function goInteger(min: number, max: number): Schema<number> {
+  const schema = whole(min, max);
+  return withRun(schema, (input, report) => {
+    const spelling = spellingOf(input);
+    const match = typeof spelling === "string" && GO_INTEGER.exec(spelling.replaceAll("_", ""));
+    if (!match) return parsePart(schema, input, report);
+
+    const digits = match[0].replace("+", "");
+    return parsePart(schema, Number(match.groups?.octal ? `0o${digits}` : digits), report);
+  });
+}
+
 const replaced = section({ name: text("the name of another limit", /./) }, "{ name: basic }");
 
 const limitEntries = {
   unit: optional(unit),
-  requests_per_unit: optional(whole(0, MAX_UINT32), { default: 0 }),
-  unit_multiplier: optional(whole(1, CENTURY_SECONDS), { default: 1 }),
+  requests_per_unit: optional(goInteger(0, MAX_UINT32), { default: 0 }),
+  unit_multiplier: optional(goInteger(1, CENTURY_SECONDS), { default: 1 }),
   unlimited: optional(looseFlag, { default: false }),
   name: optional(text(), { default: "" }),
   replaces: optional(list(replaced, "a list such as [{ name: basic }]"), { default: [] }),
@@ -51,14 +71,22 @@ const limitEntries = {
 
 type LimitFields = SectionOf<typeof limitEntries>;
 
-const rateLimit = refine(
-  section(limitEntries, "{ unit: minute, requests_per_unit: 10 }"),
-  (limit, report) => {
-    requireUnitOrUnlimited(limit, report);
-    rejectLongWindow(limit, report);
-    rejectReplacingItself(limit, report);
-  },
-);
+const limitSection = section(limitEntries, "{ unit: minute, requests_per_unit: 10 }");
+
+/** With `unlimited`, envoyproxy/ratelimit ignores an unknown unit. */
+const limitFields: Schema<LimitFields> = withRun(limitSection, (input, report) => {
+  const { value, problems } = parse(limitSection, input);
+  for (const problem of problems) {
+    if (!value?.unlimited || problem.path[0] !== "unit") report(problem);
+  }
+  return value;
+});
+
+const rateLimit = refine(limitFields, (limit, report) => {
+  requireUnitOrUnlimited(limit, report);
+  rejectLongWindow(limit, report);
+  rejectReplacingItself(limit, report);
+});
 
 function requireUnitOrUnlimited({ unit, unlimited }: LimitFields, report: ReportProblem): void {
   const hasExactlyOne = Boolean(unit) !== unlimited;
@@ -135,3 +163,10 @@ export const ratelimitFile = section(
 );
 
 export type RatelimitFile = OutputOf<typeof ratelimitFile>;
+
+const ALL_KEYS = Object.keys({ ...ratelimitFile.entries, ...ruleEntries, ...limitEntries });
+
+/** envoyproxy/ratelimit accepts each of its keys on every level, and ignores it where it does not belong. */
+export function isMisplacedKey({ unknown, path }: SchemaProblem): boolean {
+  return unknown !== undefined && ALL_KEYS.includes(String(path.at(-1)));
+}

@@ -1,0 +1,161 @@
+// The entry point "tidegate-schema/table": reads the rows of a CSV file, whether a database, a spreadsheet or a person
+// has written it. It takes a line at a time, so that a log of any size fits, and a broken row spoils no other.
+
+import { DELIMITERS, type Delimiter, splitCells } from "./table-cells.ts";
+import type { Line } from "./text.ts";
+
+/** The most lines of a title above the header, without the blank ones. */
+export const MAX_TITLE_LINES = 20;
+/** Beyond this, a quote was probably never closed. */
+const MAX_RECORD_LENGTH = 2 ** 20;
+
+const WRONG_QUOTES =
+  'is not valid CSV: put quotes around the whole field, and write " inside it as ""';
+
+export interface Header {
+  readonly delimiter: Delimiter;
+  /** In lower case. A column without a name has "". */
+  readonly columns: readonly string[];
+}
+
+export interface Row {
+  readonly line: number;
+  readonly columns: readonly string[];
+  /** In the order of `columns`. Cells without a named column may be missing at the end. */
+  readonly cells: readonly string[];
+}
+
+export interface BrokenRow {
+  readonly line: number;
+  /** The end of a sentence that begins with "the row" or "line 1". */
+  readonly problem: string;
+}
+
+/** Returns the header in a line, if one of the usual delimiters gives names that pass `fits`. */
+export function findHeader(
+  text: string,
+  fits: (columns: readonly string[]) => boolean,
+): Header | undefined {
+  const present = DELIMITERS.filter((delimiter) => text.includes(delimiter));
+  for (const delimiter of present.length > 0 ? present : ([","] as const)) {
+    const cells = splitCells(text, delimiter);
+    const columns = typeof cells === "string" ? [] : cells.map(toColumnName);
+    if (fits(columns)) return { delimiter, columns };
+  }
+  return undefined;
+}
+
+/** Whether a line has only spaces, or only empty cells. */
+export function isBlank(text: string): boolean {
+  return /^[\s,;"]*$/.test(text);
+}
+
+/** Whether a cell is the mark of a database for a missing value. */
+export function isNull(cell: string): boolean {
+  return cell === "NULL" || cell === "null" || cell === "\\N";
+}
+
+/** Takes the lines below a header, in order. It drops blank rows, and follows a repeated header of joined files. */
+export class RowReader {
+  readonly #delimiter: Delimiter;
+  readonly #onRow: (row: Row | BrokenRow) => void;
+  #columns: readonly string[];
+  /** The lines of a record that has a line break within quotes. */
+  #unfinished: Line[] = [];
+  #unfinishedLength = 0;
+
+  constructor({ delimiter, columns }: Header, onRow: (row: Row | BrokenRow) => void) {
+    this.#delimiter = delimiter;
+    this.#columns = columns;
+    this.#onRow = onRow;
+  }
+
+  /** Whether the next line belongs to a cell in quotes. */
+  get isInQuotes(): boolean {
+    return this.#unfinished.length > 0;
+  }
+
+  add(line: Line): void {
+    if (this.isInQuotes) {
+      this.#continueRecord(line);
+      return;
+    }
+
+    const cells = splitCells(line.text, this.#delimiter);
+    if (cells === "open-quote") this.#hold(line);
+    else if (cells === "wrong-quotes") this.#onRow({ line: line.number, problem: WRONG_QUOTES });
+    else this.#accept(cells, line.number);
+  }
+
+  end(): void {
+    while (this.isInQuotes) this.#abandonRecord();
+  }
+
+  #hold(line: Line): void {
+    this.#unfinished.push(line);
+    this.#unfinishedLength += line.text.length + line.lineBreak.length;
+  }
+
+  #continueRecord(line: Line): void {
+    this.#hold(line);
+    // Only an odd number of quotes can end the record.
+    const mayEnd = line.text.split('"').length % 2 === 0;
+    if (!mayEnd) {
+      if (this.#unfinishedLength > MAX_RECORD_LENGTH) this.#abandonRecord();
+      return;
+    }
+
+    const above = this.#unfinished.slice(0, -1).map(({ text, lineBreak }) => text + lineBreak);
+    const cells = splitCells(above.join("") + line.text, this.#delimiter);
+    if (typeof cells === "string" || !this.#fitsHeader(cells)) this.#abandonRecord();
+    else this.#accept(cells, this.#release()[0]!.number);
+  }
+
+  /** The first line was cut within its quotes, so the others are rows of their own. */
+  #abandonRecord(): void {
+    const [first, ...others] = this.#release();
+    this.#onRow({ line: first!.number, problem: WRONG_QUOTES });
+    for (const line of others) this.add(line);
+  }
+
+  #release(): Line[] {
+    const lines = this.#unfinished;
+    this.#unfinished = [];
+    this.#unfinishedLength = 0;
+    return lines;
+  }
+
+  #accept(cells: readonly string[], line: number): void {
+    if (cells.every((cell) => cell === "")) return;
+
+    const columns = this.#columns;
+    if (this.#repeatsHeader(cells)) {
+      this.#columns = cells.map(toColumnName);
+    } else if (this.#fitsHeader(cells)) {
+      this.#onRow({ line, columns, cells });
+    } else {
+      const problem = `must have ${columns.length} fields like the header, got ${cells.length}`;
+      this.#onRow({ line, problem });
+    }
+  }
+
+  /** A spreadsheet adds empty columns at the right. A missing cell of a named column means that the row was cut. */
+  #fitsHeader(cells: readonly string[]): boolean {
+    const columns = this.#columns;
+    if (cells.length === columns.length) return true;
+
+    const surplus = [...cells.slice(columns.length), ...columns.slice(cells.length)];
+    return surplus.every((text) => text === "");
+  }
+
+  /** The names may come in another order. In a single column, a value may happen to equal the name. */
+  #repeatsHeader(cells: readonly string[]): boolean {
+    const columns = this.#columns;
+    if (columns.length === 1 || !columns.includes(toColumnName(cells[0]!))) return false;
+    return cells.map(toColumnName).sort().join() === columns.toSorted().join();
+  }
+}
+
+function toColumnName(cell: string): string {
+  return cell.trim().toLowerCase();
+}

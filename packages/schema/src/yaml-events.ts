@@ -1,0 +1,110 @@
+// Parses the text of a YAML file into js-yaml's events. It accepts what most other parsers accept, and explains the
+// mistakes that cannot be seen in an editor.
+
+import { EVENT_ID, type Event, parseEvents, SCALAR_STYLE, YAMLException } from "js-yaml";
+import { redactText } from "tidegate/internal/options";
+import type { FileProblem } from "./file-problem.ts";
+import { NO_OFFSET } from "./yaml-offsets.ts";
+import type { YamlSource } from "./yaml-source.ts";
+
+const UNDERINDENTED = "deficient indentation";
+/** Each line that must be indented costs another pass. This many characters take about a second. */
+const MAX_REPARSED_LENGTH = 20_000_000;
+
+/** Text that was copied from a web page or a chat has these, where YAML needs a space. */
+const MISPLACED_NO_BREAK_SPACE = /(?<=^|[\s:,{[-])[\u00a0\u202f]|[\u00a0\u202f]$/m;
+export const HAS_NO_BREAK_SPACE =
+  "the line has a no-break space (U+00A0), which YAML does not count as a space: replace it by a normal one";
+
+/** Returns undefined after a report. It may indent some lines of the source. */
+export function readEvents(source: YamlSource): Event[] | undefined {
+  // If a line in brackets is not indented, it is more likely that a bracket above it was never closed.
+  let firstSuspect: FileProblem | undefined;
+
+  for (let parsedLength = 0; ; parsedLength += source.text.length) {
+    const result = tryToParse(source.text);
+    if (Array.isArray(result)) return joinNumbers(result, source.text);
+
+    const offset = result.mark?.position ?? 0;
+    const isInText = offset < source.text.length;
+    if (result.reason !== UNDERINDENTED || !isInText || parsedLength > MAX_REPARSED_LENGTH) {
+      source.problems.push(firstSuspect ?? explainSyntaxError(source, result));
+      return undefined;
+    }
+
+    // YAML 1.2 demands that all lines within brackets are indented, even the closing one. Few parsers do.
+    if (!"]}".includes(source.text[offset]!)) firstSuspect ??= explainSyntaxError(source, result);
+    source.indentLineAt(offset);
+  }
+}
+
+/** Returns the offset of a no-break space at the edge of a word; -1 if there is none. */
+export function findNoBreakSpace(text: string): number {
+  return text.search(MISPLACED_NO_BREAK_SPACE);
+}
+
+function tryToParse(text: string): Event[] | YAMLException {
+  try {
+    return parseEvents(text, {});
+  } catch (error) {
+    if (error instanceof YAMLException) return error;
+    throw error;
+  }
+}
+
+function explainSyntaxError(source: YamlSource, { reason, mark }: YAMLException): FileProblem {
+  const withoutComments = source.text.replace(/#.*/g, (comment) => "#".repeat(comment.length));
+  const noBreakSpace = findNoBreakSpace(withoutComments);
+  const offset = mark?.position ?? 0;
+
+  if (noBreakSpace >= 0 && noBreakSpace <= offset) {
+    return { message: HAS_NO_BREAK_SPACE, position: source.positionAt(noBreakSpace) };
+  }
+  return { message: describeSyntaxError(reason), position: source.positionAt(offset) };
+}
+
+/** Turns the reason of js-yaml into a message with a remedy. */
+function describeSyntaxError(reason: string): string {
+  if (reason.startsWith("tab char")) return "YAML cannot be indented with tabs: use spaces";
+  if (reason.startsWith("nesting")) return "the file is nested too deeply";
+  if (reason.startsWith("null byte")) return "the file has null bytes: save it as text in UTF-8";
+  if (reason === UNDERINDENTED) {
+    return "not valid YAML: close the bracket or quote before this line, or indent the line";
+  }
+
+  const remedy = reason.startsWith("bad indentation")
+    ? ': check the spaces, and quote a string that has ": " or starts with @'
+    : "";
+  return `not valid YAML: ${redactText(reason)}${remedy}`;
+}
+
+/**
+ * In braces, a comma ends a value, so `{ limit: 10,000 }` has the limit 10 and a key "000" without a value. This makes
+ * it the one value "10,000", as it is without braces.
+ */
+function joinNumbers(events: Event[], text: string): Event[] {
+  if (!/\d,\d/.test(text)) return events;
+
+  const joined: Event[] = [];
+  for (let index = 0; index < events.length; index += 1) {
+    const [value, key, keyValue] = [joined.at(-1), events[index]!, events[index + 1]];
+    const isSplitNumber =
+      isPlain(value) &&
+      isPlain(key) &&
+      isPlain(keyValue) &&
+      keyValue.valueStart === NO_OFFSET &&
+      /^\d,\d$/.test(text.slice(value.valueEnd - 1, key.valueStart + 1));
+
+    if (isSplitNumber) {
+      joined[joined.length - 1] = { ...value, valueEnd: key.valueEnd };
+      index += 1;
+    } else {
+      joined.push(key);
+    }
+  }
+  return joined;
+}
+
+export function isPlain(event: Event | undefined): event is Extract<Event, { valueEnd: number }> {
+  return event?.type === EVENT_ID.SCALAR && event.style === SCALAR_STYLE.PLAIN;
+}

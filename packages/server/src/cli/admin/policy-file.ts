@@ -1,0 +1,44 @@
+// The file of `tidegate policy set --file`: one policy, as it is written in tidegate.yaml.
+
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import type { PolicyOptions } from "tidegate";
+import { show } from "tidegate/internal/options";
+import {
+  LIMIT_EXAMPLE,
+  optional,
+  parse,
+  policyEntries,
+  section,
+  sortProblems,
+  whyUnreadable,
+} from "tidegate-schema";
+import { YamlFile } from "tidegate-schema/yaml";
+import type { Context } from "../context.ts";
+import { failWithProblems } from "../report-problems.ts";
+
+const YAML_OPTIONS = { requiredContent: "`limits`", maxValues: 500_000 };
+
+/** The option --limit may supply the limits. The service checks the policy as a whole. */
+const draft = section(
+  { ...policyEntries, limits: optional(policyEntries.limits) },
+  `{ limits: [${LIMIT_EXAMPLE}] }`,
+);
+
+/** Ends the command if the file has problems. */
+export function readPolicyFile(name: string, context: Context): Partial<PolicyOptions> {
+  const file = new YamlFile(name, readBytes(name, context), YAML_OPTIONS);
+  const { value, problems = [] } = file.data === undefined ? {} : parse(draft, file.data);
+
+  const located = [...file.problems, ...problems.map((problem) => file.locate(problem))];
+  if (located.length > 0) failWithProblems({ problems: sortProblems(located) }, context);
+  return value as Partial<PolicyOptions>;
+}
+
+function readBytes(name: string, { directory }: Context): Buffer {
+  try {
+    return readFileSync(resolve(directory, name));
+  } catch (error) {
+    throw new Error(`the file ${show(name)} cannot be read: ${whyUnreadable(error)}`);
+  }
+}

@@ -1,0 +1,29 @@
+// Reads a file with certificates or a key.
+
+import { X509Certificate } from "node:crypto";
+import { readTextFile } from "tidegate-schema/text";
+
+/** From the first line of a certificate to the first line of the next block, or to the end. */
+const CERTIFICATE = /^-----BEGIN CERTIFICATE-----.*?(?=^-----BEGIN |$(?!.))/gms;
+
+/** The file could be read, but is not valid. */
+export class DamagedPem extends Error {}
+
+/**
+ * Node notices a damaged certificate in a chain only when a server starts. Among authorities, it silently drops that
+ * one and all after it. So this checks each.
+ */
+export function readPem(path: string): string {
+  // OpenSSL knows no lines that end in CR.
+  const pem = readTextFile(path).replace(/\r+\n?/g, "\n");
+
+  for (const { 0: block, index } of pem.matchAll(CERTIFICATE)) {
+    try {
+      new X509Certificate(block);
+    } catch {
+      const line = pem.slice(0, index).split("\n").length;
+      throw new DamagedPem(`the certificate in line ${line} is cut or damaged`);
+    }
+  }
+  return pem;
+}
