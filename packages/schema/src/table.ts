@@ -7,7 +7,7 @@ import type { Line } from "./text.ts";
 /** The most lines of a title above the header, without the blank ones. */
 export const MAX_TITLE_LINES = 20;
 /** Beyond this, a quote was probably never closed. */
-const MAX_RECORD_LENGTH = 2 ** 20;
+const MAX_RECORD_LINES = 2_000;
 
 const WRONG_QUOTES =
   'is not valid CSV: put quotes around the whole field, and write " inside it as ""';
@@ -61,8 +61,7 @@ export class RowReader {
   readonly #onRow: (row: Row | BrokenRow) => void;
   #columns: readonly string[];
   /** The lines of a record that has a line break within quotes. */
-  #unfinished: Line[] = [];
-  #unfinishedLength = 0;
+  readonly #unfinished: Line[] = [];
 
   constructor({ delimiter, columns }: Header, onRow: (row: Row | BrokenRow) => void) {
     this.#delimiter = delimiter;
@@ -82,7 +81,7 @@ export class RowReader {
     }
 
     const cells = splitCells(line.text, this.#delimiter);
-    if (cells === "open-quote") this.#hold(line);
+    if (cells === "open-quote") this.#unfinished.push(line);
     else if (cells === "wrong-quotes") this.#onRow({ line: line.number, problem: WRONG_QUOTES });
     else this.#accept(cells, line.number);
   }
@@ -91,38 +90,26 @@ export class RowReader {
     while (this.isInQuotes) this.#abandonRecord();
   }
 
-  #hold(line: Line): void {
-    this.#unfinished.push(line);
-    this.#unfinishedLength += line.text.length + line.lineBreak.length;
-  }
-
   #continueRecord(line: Line): void {
-    this.#hold(line);
+    this.#unfinished.push(line);
     // Only an odd number of quotes can end the record.
     const mayEnd = line.text.split('"').length % 2 === 0;
     if (!mayEnd) {
-      if (this.#unfinishedLength > MAX_RECORD_LENGTH) this.#abandonRecord();
+      if (this.#unfinished.length > MAX_RECORD_LINES) this.#abandonRecord();
       return;
     }
 
     const above = this.#unfinished.slice(0, -1).map(({ text, lineBreak }) => text + lineBreak);
     const cells = splitCells(above.join("") + line.text, this.#delimiter);
     if (typeof cells === "string" || !this.#fitsHeader(cells)) this.#abandonRecord();
-    else this.#accept(cells, this.#release()[0]!.number);
+    else this.#accept(cells, this.#unfinished.splice(0)[0]!.number);
   }
 
   /** The first line was cut within its quotes, so the others are rows of their own. */
   #abandonRecord(): void {
-    const [first, ...others] = this.#release();
+    const [first, ...others] = this.#unfinished.splice(0);
     this.#onRow({ line: first!.number, problem: WRONG_QUOTES });
     for (const line of others) this.add(line);
-  }
-
-  #release(): Line[] {
-    const lines = this.#unfinished;
-    this.#unfinished = [];
-    this.#unfinishedLength = 0;
-    return lines;
   }
 
   #accept(cells: readonly string[], line: number): void {

@@ -5,10 +5,10 @@ import { EVENT_ID, type Event, parseEvents, SCALAR_STYLE, YAMLException } from "
 import { redactText } from "tidegate/internal/options";
 import type { FileProblem } from "./file-problem.ts";
 import { NO_OFFSET } from "./yaml-offsets.ts";
-import type { YamlSource } from "./yaml-source.ts";
+import type { Edit, YamlSource } from "./yaml-source.ts";
 
 const UNDERINDENTED = "deficient indentation";
-/** Each line that must be indented costs another pass. This many characters take about a second. */
+/** Each repair costs another pass. This many characters take about a second. */
 const MAX_REPARSED_LENGTH = 20_000_000;
 
 /** Text that was copied from a web page or a chat has these, where YAML needs a space. */
@@ -16,7 +16,7 @@ const MISPLACED_NO_BREAK_SPACE = /(?<=^|[\s:,{[-])[\u00a0\u202f]|[\u00a0\u202f]$
 export const HAS_NO_BREAK_SPACE =
   "the line has a no-break space (U+00A0), which YAML does not count as a space: replace it by a normal one";
 
-/** Returns undefined after a report. It may indent some lines of the source. */
+/** Returns undefined after a report. It may edit the source. */
 export function readEvents(source: YamlSource): Event[] | undefined {
   // If a line in brackets is not indented, it is more likely that a bracket above it was never closed.
   let firstSuspect: FileProblem | undefined;
@@ -25,17 +25,37 @@ export function readEvents(source: YamlSource): Event[] | undefined {
     const result = tryToParse(source.text);
     if (Array.isArray(result)) return joinNumbers(result, source.text);
 
-    const offset = result.mark?.position ?? 0;
-    const isInText = offset < source.text.length;
-    if (result.reason !== UNDERINDENTED || !isInText || parsedLength > MAX_REPARSED_LENGTH) {
+    const repair = findRepair(source.text, result);
+    if (repair === undefined || parsedLength > MAX_REPARSED_LENGTH) {
       source.problems.push(firstSuspect ?? explainSyntaxError(source, result));
       return undefined;
     }
 
-    // YAML 1.2 demands that all lines within brackets are indented, even the closing one. Few parsers do.
-    if (!"]}".includes(source.text[offset]!)) firstSuspect ??= explainSyntaxError(source, result);
-    source.indentLineAt(offset);
+    if (repair.isDoubtful) firstSuspect ??= explainSyntaxError(source, result);
+    source.edit(repair);
   }
+}
+
+/** Returns the edit that makes YAML 1.2 of a form which other parsers accept, such as that of envoyproxy/ratelimit. */
+function findRepair(
+  text: string,
+  { reason, mark }: YAMLException,
+): (Edit & { readonly isDoubtful?: boolean }) | undefined {
+  const at = mark?.position ?? 0;
+  if (at >= text.length) return undefined;
+
+  // A line within brackets or quotes is not indented, such as that of the closing bracket.
+  if (reason === UNDERINDENTED) {
+    const start = at - (mark?.column ?? 0);
+    return { start, end: start, text: "  ", isDoubtful: !"]}".includes(text[at]!) };
+  }
+
+  const around = text.slice(at - 1, at + 1);
+  // A comment has no space before it.
+  if (/^["'\]}]#$/.test(around)) return { start: at, end: at, text: " " };
+  // An apostrophe is escaped in double quotes.
+  if (around === "\\'" && reason.includes("escape")) return { start: at - 1, end: at, text: "" };
+  return undefined;
 }
 
 /** Returns the offset of a no-break space at the edge of a word; -1 if there is none. */

@@ -3,7 +3,12 @@
 import { countUpTo } from "tidegate/internal/platform";
 import type { FileProblem, Position } from "./file-problem.ts";
 
-const INDENT = "  ";
+/** Replaces the text from `start` to `end`, within one line. */
+export interface Edit {
+  readonly start: number;
+  readonly end: number;
+  readonly text: string;
+}
 
 export class YamlSource {
   readonly problems: FileProblem[] = [];
@@ -12,8 +17,8 @@ export class YamlSource {
   #text: string;
   /** Only a file with problems needs them, so they are found on demand. */
   #lineStarts: number[] | undefined;
-  /** By the line: the spaces that indentLineAt() has added, and that a position must not count. */
-  readonly #addedSpaces = new Map<number, number>();
+  /** By the line: the characters that edit() has added, and that a position must not count. */
+  readonly #added = new Map<number, number>();
 
   constructor(name: string, text: string) {
     this.#name = name;
@@ -34,15 +39,15 @@ export class YamlSource {
 
   positionAt(offset: number): Position {
     const { line, start } = this.#findLine(offset);
-    const column = offset - start + 1 - (this.#addedSpaces.get(line) ?? 0);
+    const column = offset - start + 1 - (this.#added.get(line) ?? 0);
     return { file: this.#name, line, column: Math.max(1, column) };
   }
 
-  /** Indents the line that contains an offset. All later offsets move. */
-  indentLineAt(offset: number): void {
-    const { line, start } = this.#findLine(offset);
-    this.#text = this.#text.slice(0, start) + INDENT + this.#text.slice(start);
-    this.#addedSpaces.set(line, (this.#addedSpaces.get(line) ?? 0) + INDENT.length);
+  /** All later offsets move. */
+  edit({ start, end, text }: Edit): void {
+    const { line } = this.#findLine(start);
+    this.#text = this.#text.slice(0, start) + text + this.#text.slice(end);
+    this.#added.set(line, (this.#added.get(line) ?? 0) + text.length - (end - start));
     this.#lineStarts = undefined;
   }
 

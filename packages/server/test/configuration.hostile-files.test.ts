@@ -19,14 +19,14 @@ test("reports the position of bytes that are not UTF-8", async () => {
     Buffer.from([0xfc, 0x0a]),
   ]);
   assert.deepEqual(await problemsOf(bytes), [
-    "f.yaml:2:9: the file must be in UTF-8, but has bytes that are not: save it as UTF-8",
+    "f.yaml:2:9: the line has bytes that are not UTF-8: save the file as UTF-8",
   ]);
 });
 
-test("recognizes UTF-16", async () => {
-  const bytes = Buffer.from("\ufeffstore: memory\n", "utf16le");
+test("names the null bytes of UTF-16 without a byte order mark", async () => {
+  const bytes = Buffer.from("store: memory\n", "utf16le");
   assert.deepEqual(await problemsOf(bytes), [
-    "f.yaml:1:1: the file must be in UTF-8, but is UTF-16: save it as UTF-8",
+    "f.yaml:1:2: the file has null bytes: save it as text in UTF-8",
   ]);
 });
 

@@ -14,7 +14,7 @@ export interface Entry {
 }
 
 const SLICE_MS = 10_000;
-const MAX_UNSAVED = 131_072;
+const MAX_UNSAVED = 65_536;
 /** An entry is stored as three numbers in a row, in the order of its fields. */
 const WIDTH = 3;
 

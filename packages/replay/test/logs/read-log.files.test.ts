@@ -1,4 +1,4 @@
-// The reader takes the bytes of a file, which may be packed with gzip or not be UTF-8. streamLog() reads several files
+// The reader takes the bytes of a file, which may be packed with gzip or be in UTF-16. streamLog() reads several files
 // as one log, in chunks.
 
 import assert from "node:assert/strict";
@@ -30,16 +30,39 @@ test("a broken gzip file is rejected", async () => {
   assert.match(broken.wrong, /^cannot be read: unknown compression method$/);
 });
 
-test("text that is not UTF-8 is read", async () => {
+test("a byte order mark selects UTF-16, also inside gzip", async () => {
+  const littleEndian = Buffer.from(`\ufeff${COMBINED}`, "utf16le");
+  for (const bytes of [littleEndian, Buffer.from(littleEndian).swap16(), gzipSync(littleEndian)]) {
+    const log = await readFile(bytes);
+
+    assert.ok("requests" in log);
+    assert.deepEqual([...log.callers.keys()], ["192.0.2.1", "192.0.2.2", "2001:db8::/64"]);
+  }
+});
+
+test("bytes that are not UTF-8 matter only in the key", async () => {
   const latin1 = Buffer.from(
     'a - M\u00fcller [31/Jan/2026:12:00:00 +0000] "GET / H" 200 1',
     "latin1",
   );
 
-  const log = await readFile(latin1, { key: "user" });
+  assert.partialDeepStrictEqual(await readFile(latin1), { lines: 1, skipped: 0 });
+  const byUser = await readFile(latin1, { key: "user" });
+  assert.ok("wrong" in byUser);
+  assert.match(byUser.wrong, /line 1 has the key .* bytes that are not UTF-8/);
+});
 
-  assert.ok("requests" in log);
-  assert.equal([...log.requests][0]!.key, "M\u00fcller");
+test("a file that is packed in another way is rejected with the command to unpack it", async () => {
+  for (const [start, command] of [
+    ["BZh91AY&SY", "bzcat"],
+    ["\xfd7zXZ\0", "xzcat"],
+    ["(\xb5/\xfd", "zstdcat"],
+  ] as const) {
+    const log = await readFile(Buffer.from(start, "latin1"));
+
+    assert.ok("wrong" in log);
+    assert.ok(log.wrong.includes(`unpack it into a pipe with "${command}"`), log.wrong);
+  }
 });
 
 const FILES: Record<string, Buffer> = {

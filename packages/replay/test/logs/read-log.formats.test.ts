@@ -37,6 +37,24 @@ test("the other messages of a server are skipped, however many they are", () => 
   assert.equal(start, "2026-01-31T12:00:00.000+01:00");
 });
 
+test("Traefik's list of forwarded addresses counts for its last one, as in its JSON", () => {
+  const line = `203.0.113.9, ${COMMON_LINE} "-" "curl/8" 17 "web" "http://198.51.100.1:80" 2ms`;
+  assert.deepEqual([...read(line).callers], [["192.0.2.1", 1]]);
+});
+
+test("reads Caddy's console format, with its colours", () => {
+  const line = (logger: string) =>
+    `2026/01/31 12:00:00.500\t\x1b[34mINFO\x1b[0m\t${logger}\thandled request\t{"request": {"client_ip": "192.0.2.1"}}\n`;
+  const log = read(line("http.log.access.log0") + line("http.log.error"));
+
+  assert.deepEqual([...log.callers], [["192.0.2.1", 1]]);
+  assert.equal(log.start, "2026-01-31T12:00:00.500Z");
+});
+
+test("lines may end in CR", () => {
+  assert.deepEqual(requestsOf(read(COMBINED.replaceAll("\n", "\r"))), requestsOf(read(COMBINED)));
+});
+
 const AFTER_ADDRESSES = `${AT} ${REQUEST} 200 5`;
 
 // With two addresses, it is unknown which is the proxy's and which the client's.

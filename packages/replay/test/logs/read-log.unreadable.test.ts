@@ -53,16 +53,47 @@ for (const { what, text, reason } of [
     reason: /line 1 has no caller/,
   },
   { what: "JSON that is no object", text: "[]", reason: /line 1 is neither/ },
+  {
+    what: "a JSON array",
+    text: '[\n  {\n    "time": 1\n  }\n]',
+    reason: /line 1 is part of a JSON array; .*jq -c/,
+  },
+  {
+    what: "a JSON array on one line",
+    text: '[{"time":1,"key":"a"}]',
+    reason: /line 1 is part of a JSON array/,
+  },
+  { what: "an open quote", text: 'time,key\n1,"a', reason: /line 2 is not valid CSV/ },
+  {
+    what: "a cost with a point",
+    text: "time;key;cost\n1;a;1.000",
+    reason: /line 2 .*got "1.000"; .* write 1000$/,
+  },
+  {
+    what: "a rounded key",
+    text: "time,key\n1,1.23457E+15",
+    reason: /line 2 .* a spreadsheet has rounded/,
+  },
+  {
+    what: "a date in an unknown order",
+    text: "time,key\n03/04/2026 13:00,a",
+    reason: /the day or the month may come first/,
+  },
+  {
+    what: "a time beyond the clock",
+    text: "time,key\n1,a\n2,a\n99999999999,a",
+    reason: /line 4 has no time .*"99999999999"$/,
+  },
   { what: "an empty log", text: "", reason: /^has no requests$/ },
 ]) {
   test(`rejects ${what}`, () => assert.match(rejectionOf(text, FIELDS), reason));
 }
 
 test("a row of a table must have the columns of its header", () => {
-  for (const row of ['1,"a', "1", "1,a,b"]) {
+  for (const row of ["1", "1,a,b"]) {
     assert.match(
       rejectionOf(`time,key\n${row}`),
-      /line 2 does not have the 2 columns of the header$/,
+      /line 2 must have 2 fields like the header, got [13]$/,
     );
   }
 });

@@ -10,6 +10,8 @@ import { looksLikeFormula, writeCsvLine } from "../base/csv.ts";
 import { CsvError, readCell, readCsv } from "./read-csv.ts";
 
 const COLUMNS = ["key", "plan", "until"];
+/** Columns for people, which are ignored. */
+const NOTE_COLUMN = /^(\w+[ _])?(name|company|e-?mail|notes?|comments?|remarks?|description)$/;
 const NEEDS_HEADER = "the first line must name the columns key, plan and, if needed, until";
 
 /** The first line of a file that has the rows of `writeCsvRows`. */
@@ -60,10 +62,19 @@ export function readCsvRows(
   });
 }
 
-/** The columns may come in any order. An unknown one may be a misspelt "until", so it is not ignored. */
-function isHeader(columns: readonly string[]): boolean {
-  const names = columns.filter((name) => name !== "").sort();
-  return names.join() === "key,plan" || names.join() === "key,plan,until";
+/** The columns may come in any order. An unknown one, such as "expires", may be meant to have an effect. */
+function isHeader(columns: readonly string[], line: number): boolean {
+  if (!columns.includes("key") || !columns.includes("plan")) return false;
+
+  const names = columns.filter((name) => name !== "" && !NOTE_COLUMN.test(name));
+  for (const [index, name] of names.entries()) {
+    if (!COLUMNS.includes(name)) {
+      const remedy = 'name it "until", or "note" to have it ignored';
+      throw new CsvError(`the column ${show(name)} is unknown: ${remedy}`, line);
+    }
+    if (names.indexOf(name) < index) throw new CsvError(`the column ${name} is named twice`, line);
+  }
+  return true;
 }
 
 function rejectFirstLine(line: Line | undefined): never {

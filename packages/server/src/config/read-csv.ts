@@ -34,8 +34,8 @@ export class CsvError extends Error {
 }
 
 export interface CsvFormat {
-  /** Whether a line with these names is the header. */
-  isHeader(columns: readonly string[]): boolean;
+  /** Whether a line with these names is the header. It may throw a CsvError. */
+  isHeader(columns: readonly string[], line: number): boolean;
   /** Returns the header for a file without one, or throws a CsvError. */
   replaceHeader(firstLine: Line | undefined): Header;
   /** Whether a line above the header is a row, as in a file that was sorted, and not a title. */
@@ -104,7 +104,7 @@ function readRows(text: string, format: CsvFormat, onRow: (row: Row | BrokenRow)
   }
 
   function searchHeader(line: Line): void {
-    const header = findHeader(line.text, format.isHeader);
+    const header = findHeader(line.text, (columns) => format.isHeader(columns, line.number));
     if (header !== undefined) rows = startAtHeader(header);
     else if (!isBlank(line.text)) title.push(line);
     if (title.length > MAX_TITLE_LINES) rows = startWithoutHeader();

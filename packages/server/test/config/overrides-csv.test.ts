@@ -59,6 +59,55 @@ for (const [writer, csv] of Object.entries(CSV_BY_WRITER)) {
   });
 }
 
+const CLEAN = "key,plan,until\nacme,pro,\nM\u00fcller,pro-plus,2099-01-31T12:00:00Z\n";
+const [HEADER, FIRST, SECOND] = CLEAN.split(/(?<=\n)/);
+
+for (const [quirk, csv] of Object.entries({
+  "padded cells": CLEAN.replaceAll(",", "  , "),
+  "a no-break space after a key": CLEAN.replace("acme", "acme\u00a0"),
+  "spaces around quotes": CLEAN.replace("acme", ' "acme" '),
+  "a key that is marked as text": CLEAN.replace("acme", '="acme"'),
+  tabs: CLEAN.replaceAll(",", "\t"),
+  "CR as the line end": CLEAN.replaceAll("\n", "\r"),
+  "UTF-16": Buffer.from(`\ufeff${CLEAN}`, "utf16le"),
+  "a title with other delimiters": `Customers, in January\n;;\n${CLEAN.replaceAll(",", ";")}`,
+  "blank lines": `\n${CLEAN}  \n,,\n`,
+  "empty columns": CLEAN.replace(/^.+$/gm, ",$&,,"),
+  "a repeated header": `${HEADER}${FIRST}\ufeffPlan,Key,Until\npro-plus,M\u00fcller,2099-01-31T12:00:00Z`,
+  "a row above the header": `${FIRST}${HEADER}${SECOND}`,
+  "a note with a line break": CLEAN.replace("until", "until,Notes")
+    .replace("pro,", 'pro,,"a\nb"')
+    .replace("Z", "Z,"),
+  "plans in capitals": CLEAN.replace("pro,", "Pro,").replace("pro-plus", "PRO-PLUS"),
+  NULL: `${CLEAN.replace("pro,", "pro,NULL")}other,NULL,\\N`,
+  "a time in UTC": CLEAN.replace("T12:00:00Z", " 12:00:00 UTC"),
+})) {
+  test(`a file with ${quirk} has the rows of the clean one`, async () => {
+    assert.deepEqual(accepted(await loadWithCsv(csv)).policies.api!.overrides!.slice(1), [
+      { key: "acme", plan: "pro" },
+      { key: "M\u00fcller", plan: "pro-plus", until: "2099-01-31T12:00:00Z" },
+    ]);
+  });
+}
+
+test("a key in quotes keeps its spaces", async () => {
+  const { overrides } = accepted(await loadWithCsv('key,plan\n" a , b ",pro')).policies.api!;
+  assert.equal(overrides![1]!.key, " a , b ");
+});
+
+test("the case of a plan counts if two plans differ in nothing else", async () => {
+  const yaml = YAML.replace("pro-plus", "PRO");
+
+  assert.equal(
+    accepted(await loadWithCsv("key,plan\na,PRO", yaml)).policies.api!.overrides![1]!.plan,
+    "PRO",
+  );
+  assert.match(
+    rejected(await loadWithCsv("key,plan\na,Pro", yaml)).join(),
+    /plan must be .*got "Pro"/,
+  );
+});
+
 const WRONG_FILES = [
   // The header.
   {
@@ -74,7 +123,22 @@ const WRONG_FILES = [
   {
     name: "an unknown column",
     csv: "key,plan,untill\n",
-    expected: /^c.csv:1:1: the first line must name/,
+    expected: /^c.csv:1:1: the column "untill" is unknown/,
+  },
+  {
+    name: "a column twice",
+    csv: "key,plan,key\n",
+    expected: /^c.csv:1:1: the column key is named twice$/,
+  },
+  {
+    name: "a cell without a column",
+    csv: "key,plan,\na,pro,2099-01-31T12:00:00Z",
+    expected: /^c.csv:2:1: "2099.*" is in a column without a name/,
+  },
+  {
+    name: "a workbook",
+    csv: "PK\x03\x04\x14\0\0",
+    expected: /^c.csv:1:1: the file is not text: save it as CSV/,
   },
 
   // The syntax and the encoding.
@@ -86,12 +150,12 @@ const WRONG_FILES = [
   {
     name: "an open quote",
     csv: `${CSV_HEADER}\n"a,pro,\nb,pro,\n`,
-    expected: /^c.csv:3:1: not valid CSV: put quotes/,
+    expected: /^c.csv:3:1: the row is not valid CSV: put quotes/,
   },
   {
     name: "Latin-1",
     csv: Buffer.from(`${CSV_HEADER}\u00fc,pro,\n`, "latin1"),
-    expected: /^c.csv:2:1: the file must be in UTF-8/,
+    expected: /^c.csv:2:1: key .* has bytes that are not UTF-8/,
   },
 
   // The values of a row. In the first case, a quoted key spans lines 2 and 3.
@@ -104,6 +168,21 @@ const WRONG_FILES = [
     name: "an empty key",
     csv: `${CSV_HEADER},pro,`,
     expected: /^c.csv:2:1: key must be a key or pattern/,
+  },
+  {
+    name: "a rounded key",
+    csv: `${CSV_HEADER}a,pro,\n"1,23457E+15",pro,`,
+    expected: /^c.csv:3:1: key "1,23457E\+15" is a number that a spreadsheet has rounded/,
+  },
+  {
+    name: "a time without a zone",
+    csv: `${CSV_HEADER}a,pro,2099-01-31 12:00:00`,
+    expected: /^c.csv:2:1: until must be a time with its offset/,
+  },
+  {
+    name: "a date in an unknown order",
+    csv: `${CSV_HEADER}a,pro,03/04/2099 12:00 UTC`,
+    expected: /^c.csv:2:1: until .* the day or the month may come first/,
   },
   {
     name: "a day without a time",
@@ -170,7 +249,7 @@ test("rows that are written page by page are read back, whatever their keys are"
   );
 
   await fc.assert(
-    fc.property(fc.array(fc.array(row)), (pages) => {
+    fc.property(fc.array(fc.array(row.filter(fitsCsv))), (pages) => {
       const rows: object[] = [];
       const bytes = Buffer.from(CSV_HEADER + pages.map(writeCsvRows).join(""));
 
@@ -182,7 +261,9 @@ test("rows that are written page by page are read back, whatever their keys are"
   );
 });
 
-test("only a plan for a key that UTF-8 can encode fits into a row", () => {
+test("only a plan for a key that a file and a spreadsheet keep fits into a row", () => {
+  for (const key of ["=1+1", "+49", "-1", "@a", " =a", "1.23457E+15"])
+    assert.ok(!fitsCsv({ key, plan: "pro" }), key);
   assert.ok(fitsCsv({ key: "a", plan: "pro", until: 1 }));
   assert.ok(!fitsCsv({ key: "\ud800", plan: "pro" }));
   assert.ok(!fitsCsv({ key: "a", plan: "pro", limits: [] }));

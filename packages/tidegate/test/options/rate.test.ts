@@ -182,6 +182,8 @@ test("the suggestion in an error is the same rate", async () => {
   const periodMs = fc.integer({ min: 1, max: 100_000_000 });
   await fc.assert(
     fc.property(amount, separator, periodMs, ([whole, fraction], per, milliseconds) => {
+      // "1.000" may be a thousand, and gets no suggestion.
+      fc.pre(whole > 999 || fraction.length !== 3);
       const hint = suggestionFor(`${whole}.${fraction}${per}${milliseconds}ms`);
 
       const { units, periodUs } = parseRate("refill", hint);
@@ -191,6 +193,12 @@ test("the suggestion in an error is the same rate", async () => {
       assert.equal(left, BigInt(whole + fraction) * BigInt(periodUs), hint);
     }),
   );
+});
+
+test("a point that may group thousands gets no suggestion that divides the rate", () => {
+  for (const rate of ["1.000/h", "2.500 per second"]) {
+    assert.throws(() => parseRate("refill", rate), /is ambiguous: thousands are written "1000"/);
+  }
 });
 
 function assertValidOrRejected(value: unknown): void {

@@ -144,6 +144,8 @@ test("a file has a key on each line, or a column of keys", async (t) => {
     "ada\nbob",
     "\ufeffada  \r\n\r\n bob\r\nada\r\n",
     "ada\rbob\r",
+    Buffer.from("\ufeffada\r\nbob\r\n", "utf16le"),
+    "Customers in May,\n\nkey,plan\nada ,pro\nkey,plan\nbob,pro\n",
     'Name;Key\n"Lovelace; Ada";ada\nBob;bob\n',
   ];
   for (const file of files) {
@@ -158,7 +160,8 @@ test("a file has a key on each line, or a column of keys", async (t) => {
     ["", /keys.csv has no keys/],
     ["id,plan\nada,pro", /keys.csv, line 1: .* name a column "key"/],
     ["key,plan\nada,pro\n,pro", /line 3: the row has no key/],
-    [Buffer.from("ada\nb\xf6b", "latin1"), /line 2: the file must be in UTF-8/],
+    [Buffer.from("ada\nb\xf6b", "latin1"), /line 2: key .* has bytes that are not UTF-8/],
+    ["ada\n1.23457E+15", /line 2: key .* a spreadsheet has rounded/],
   ];
   for (const [file, message] of wrongFiles) {
     const outcome = await runUsage(service, "api", file);

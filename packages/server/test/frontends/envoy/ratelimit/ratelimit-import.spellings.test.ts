@@ -1,0 +1,71 @@
+// envoyproxy/ratelimit has a YAML 1.1 parser, and checks little. It accepts each of these files.
+
+import assert from "node:assert/strict";
+import { test } from "vitest";
+import { RatelimitImport } from "../../../../src/frontends/envoy/ratelimit/ratelimit-import.ts";
+
+const CLEAN = `domain: edge
+descriptors:
+  - key: user
+    rate_limit:
+      unit: hour
+      requests_per_unit: 4096
+`;
+
+function importFile(content: string | Buffer) {
+  const imported = new RatelimitImport(false);
+  const problems = imported.addFile("f.yaml", Buffer.from(content));
+  return { problems, ...imported.finish([]) };
+}
+
+for (const [quirk, content] of Object.entries({
+  "final dashes": `${CLEAN}---\n`,
+  "its version of YAML": `%YAML 1.1\n---\n${CLEAN}`,
+  tags: CLEAN.replace("4096", "!!int '4096'").replace("user", "!name user"),
+  "an octal number": CLEAN.replace("4096", "010000"),
+  "underscores anywhere": CLEAN.replace("4096", "40_96"),
+  "a comment without a space": CLEAN.replace("user", '"user"#comment'),
+  "brackets without indentation":
+    "domain: edge\ndescriptors: [\n{key: user,\nrate_limit: {unit: HOUR, requests_per_unit: 4096}}\n]\n",
+  "UTF-16": Buffer.from(`\ufeff${CLEAN}`, "utf16le"),
+})) {
+  test(`a file with ${quirk} has the result of the clean one`, () => {
+    assert.deepEqual(importFile(content), importFile(CLEAN));
+  });
+}
+
+for (const [part, content, warning] of [
+  [
+    "a second document",
+    `${CLEAN}---\ndomain: other\n`,
+    /^f.yaml:7:1: the rest of the file is ignored/,
+  ],
+  [
+    "the first of two equal keys",
+    CLEAN.replace("unit:", "unit: day\n      unit:"),
+    /^f.yaml:6:7: .* the last one counts$/,
+  ],
+  [
+    "a key on the wrong level",
+    `${CLEAN}      shadow_mode: true\n`,
+    /^f.yaml:7:7: shadow_mode has no effect on this level/,
+  ],
+] as const) {
+  test(`${part} is ignored with a warning`, () => {
+    const { warnings, ...result } = importFile(content);
+
+    assert.deepEqual({ ...result, warnings: [] }, importFile(CLEAN));
+    assert.match(warnings.join("\n"), warning);
+  });
+}
+
+test("an unlimited rule may have an unknown unit", () => {
+  assert.deepEqual(
+    importFile(CLEAN.replace("unit: hour", "unit: unknown\n      unlimited: true")),
+    importFile(CLEAN.replace("unit: hour", "unlimited: true")),
+  );
+});
+
+test("a point between thousands is rejected, as it is there", () => {
+  assert.match(importFile(CLEAN.replace("4096", "10.000")).problems[0]!.message, /got 10\.000/);
+});
