@@ -154,8 +154,6 @@ function reportNoBreakSpace(
   events: readonly Event[],
   isLenient: boolean,
 ): void {
-  if (findNoBreakSpace(source.text) < 0) return;
-
   const offset = searchScalars(source, events.filter(isPlain), findNoBreakSpace);
   if (offset === undefined) return;
   if (isLenient) source.warn(offset, HAS_NO_BREAK_SPACE);

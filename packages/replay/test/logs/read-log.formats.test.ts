@@ -44,7 +44,8 @@ test("Traefik's list of forwarded addresses counts for its last one, as in its J
 
 test("reads Caddy's console format, with its colours", () => {
   const line = (logger: string) =>
-    `2026/01/31 12:00:00.500\t\x1b[34mINFO\x1b[0m\t${logger}\thandled request\t{"request": {"client_ip": "192.0.2.1"}}\n`;
+    `2026/01/31 12:00:00.500\t\x1b[34mINFO\x1b[0m\t${logger}\thandled request\t` +
+    `{"request": {"client_ip": "192.0.2.1"}}\n`;
   const log = read(line("http.log.access.log0") + line("http.log.error"));
 
   assert.deepEqual([...log.callers], [["192.0.2.1", 1]]);

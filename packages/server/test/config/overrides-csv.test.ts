@@ -182,7 +182,7 @@ const WRONG_FILES = [
   {
     name: "a date in an unknown order",
     csv: `${CSV_HEADER}a,pro,03/04/2099 12:00 UTC`,
-    expected: /^c.csv:2:1: until .* the day or the month may come first/,
+    expected: /^c.csv:2:1: until .*the day or the month may come first/,
   },
   {
     name: "a day without a time",

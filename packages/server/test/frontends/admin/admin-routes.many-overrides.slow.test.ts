@@ -111,6 +111,11 @@ test("the service reads its own export, with any keys", async (context) => {
     'a,"b"',
     " c\n",
     "=1+1",
+    "+49",
+    "@a",
+    "1.23457E+15",
+    "a\u00a0",
+    "a: #b\ud800",
     "007",
     "true",
     "ü\u0085\u2028\ufeff",
@@ -147,6 +152,7 @@ test("the service reads its own export, with any keys", async (context) => {
     readFileSync(join(directory, "api.overrides.csv"), "utf8"),
     /^key,plan,until\r?\nc0,pro,/,
   );
+  assert.doesNotMatch(readFileSync(join(directory, "api.overrides.csv"), "utf8"), /^"?[=+@-]/m);
 
   const loaded = await loadConfiguration({ directory, environment: {} });
   assert.ok("configuration" in loaded, JSON.stringify(loaded));
