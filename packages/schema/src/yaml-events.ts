@@ -12,7 +12,7 @@ const UNDERINDENTED = "deficient indentation";
 const MAX_REPARSED_LENGTH = 20_000_000;
 
 /** Text that was copied from a web page or a chat has these, where YAML needs a space. */
-const MISPLACED_NO_BREAK_SPACE = /(?<=^|[\s:,{[-])[\u00a0\u202f]|[\u00a0\u202f]$/m;
+const MISPLACED_NO_BREAK_SPACE = /(?<=^|[\s:,{[-])\u00a0|\u00a0$/m;
 export const HAS_NO_BREAK_SPACE =
   "the line has a no-break space (U+00A0), which YAML does not count as a space: replace it by a normal one";
 

@@ -19,7 +19,7 @@ const MAX_UNSAVED = 65_536;
 const WIDTH = 3;
 
 /** The entries of one slice of time, or some of them. */
-type Block = readonly [slice: number, numbers: ArrayLike<number>];
+type Block = readonly [slice: number, numbers: Float64Array];
 
 /** A stable sort. After the last entry, it can be iterated more than once. A small log needs no file. */
 export class ExternalSort {
@@ -42,25 +42,20 @@ export class ExternalSort {
   }
 
   *[Symbol.iterator](): Generator<Entry> {
-    let entries: Entry[] = [];
-    let current: number | undefined;
-    for (const [slice, numbers] of this.#listBlocks()) {
-      if (slice !== current) {
-        yield* entries.sort(compareTimes);
-        entries = [];
-        current = slice;
-      }
-      for (let at = 0; at < numbers.length; at += WIDTH) {
-        entries.push({ atMs: numbers[at]!, caller: numbers[at + 1]!, cost: numbers[at + 2]! });
+    for (const numbers of joinSlices(this.#listBlocks())) {
+      const offsets = sortOffsets(numbers);
+      for (let index = 0; index < offsets.length; index += 1) {
+        const at = offsets[index]!;
+        yield { atMs: numbers[at]!, caller: numbers[at + 1]!, cost: numbers[at + 2]! };
       }
     }
-    yield* entries.sort(compareTimes);
   }
 
   /** Lists the blocks in the order of time, and those of one slice in the order of their arrival. */
   *#listBlocks(): Generator<Block> {
     if (this.#database === undefined) {
-      yield* [...this.#unsaved].sort(([a], [b]) => a - b);
+      const blocks = [...this.#unsaved].sort(([a], [b]) => a - b);
+      for (const [slice, numbers] of blocks) yield [slice, new Float64Array(numbers)];
       return;
     }
 
@@ -84,8 +79,42 @@ export class ExternalSort {
   }
 }
 
-function compareTimes(a: Entry, b: Entry): number {
-  return a.atMs - b.atMs;
+/** Yields the numbers of each slice. */
+function* joinSlices(blocks: Iterable<Block>): Generator<Float64Array> {
+  let parts: Float64Array[] = [];
+  let current: number | undefined;
+  for (const [slice, numbers] of blocks) {
+    if (slice !== current) {
+      yield concat(parts);
+      parts = [];
+      current = slice;
+    }
+    parts.push(numbers);
+  }
+  yield concat(parts);
+}
+
+function concat(parts: readonly Float64Array[]): Float64Array {
+  if (parts.length === 1) return parts[0]!;
+
+  const joined = new Float64Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    joined.set(part, at);
+    at += part.length;
+  }
+  return joined;
+}
+
+/** Returns the offsets of the entries in the order of time. Most logs have that order already. */
+function sortOffsets(numbers: Float64Array): number[] {
+  const offsets: number[] = [];
+  let isSorted = true;
+  for (let at = 0; at < numbers.length; at += WIDTH) {
+    offsets.push(at);
+    if (at > 0 && numbers[at]! < numbers[at - WIDTH]!) isSorted = false;
+  }
+  return isSorted ? offsets : offsets.sort((a, b) => numbers[a]! - numbers[b]!);
 }
 
 /** A database without a name is a file that the system frees when the process ends, even after a crash. */

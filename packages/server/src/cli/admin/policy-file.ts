@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
 import {
+  formatProblem,
   LIMIT_EXAMPLE,
   optional,
   parse,
@@ -15,7 +16,6 @@ import {
 } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
 import type { Context } from "../context.ts";
-import { failWithProblems } from "../report-problems.ts";
 
 const YAML_OPTIONS = { requiredContent: "`limits`", maxValues: 500_000 };
 
@@ -25,13 +25,13 @@ const draft = section(
   `{ limits: [${LIMIT_EXAMPLE}] }`,
 );
 
-/** Ends the command if the file has problems. */
+/** @throws with a line for each problem. */
 export function readPolicyFile(name: string, context: Context): Partial<PolicyOptions> {
   const file = new YamlFile(name, readBytes(name, context), YAML_OPTIONS);
   const { value, problems = [] } = file.data === undefined ? {} : parse(draft, file.data);
 
   const located = [...file.problems, ...problems.map((problem) => file.locate(problem))];
-  if (located.length > 0) failWithProblems({ problems: sortProblems(located) }, context);
+  if (located.length > 0) throw new Error(sortProblems(located).map(formatProblem).join("\n"));
   return value as Partial<PolicyOptions>;
 }
 

@@ -5,8 +5,8 @@ import { inDirectory } from "../../config/support.ts";
 
 const LIMITS = "[{ algorithm: fixed-window, limit: 10_000, window: 1h }]";
 
-function read(content: string | Uint8Array, errors: string[] = []) {
-  const output = { write: (text: string) => errors.push(text) };
+function read(content: string | Uint8Array) {
+  const output = { write: () => undefined };
   return inDirectory({ "p.yaml": content }, async (directory) =>
     readPolicyFile("p.yaml", { directory, environment: {}, stdout: output, stderr: output }),
   );
@@ -21,8 +21,7 @@ test("a policy is read as in tidegate.yaml, where a name keeps its spelling", as
 });
 
 test("a problem has its position", async () => {
-  const errors: string[] = [];
-
-  await assert.rejects(read(`limits: ${LIMITS.replace("_", ".")}`, errors));
-  assert.match(errors[0]!, /^p.yaml:1:44: limits\[0\].limit must be a whole number, got 10\.000/);
+  await assert.rejects(read(`limits: ${LIMITS.replace("_", ".")}`), {
+    message: /^p.yaml:1:44: limits\[0\].limit must be a whole number, got 10\.000/,
+  });
 });
