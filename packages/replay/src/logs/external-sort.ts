@@ -14,17 +14,20 @@ export interface Entry {
 }
 
 const SLICE_MS = 10_000;
-const MAX_UNSAVED = 65_536;
+const MAX_UNSAVED = 131_072;
 /** An entry is stored as three numbers in a row, in the order of its fields. */
 const WIDTH = 3;
 
-/** The entries of one slice of time, or some of them. */
-type Block = readonly [slice: number, numbers: Float64Array];
+/** SQLite joins only text, but keeps its bytes as they are. */
+const SELECT_SLICES = `
+  SELECT CAST(group_concat(numbers, '' ORDER BY rowid) AS BLOB) AS bytes
+  FROM blocks GROUP BY slice ORDER BY slice`;
 
 /** A stable sort. After the last entry, it can be iterated more than once. A small log needs no file. */
 export class ExternalSort {
   #length = 0;
-  readonly #unsaved = new Map<number, number[]>();
+  readonly #buffer = new Float64Array(WIDTH * MAX_UNSAVED);
+  #unsavedLength = 0;
   #database: DatabaseSync | undefined;
 
   get length(): number {
@@ -32,37 +35,39 @@ export class ExternalSort {
   }
 
   add({ atMs, caller, cost }: Entry): void {
-    const slice = Math.floor(atMs / SLICE_MS);
-    const numbers = this.#unsaved.get(slice);
-    if (numbers === undefined) this.#unsaved.set(slice, [atMs, caller, cost]);
-    else numbers.push(atMs, caller, cost);
+    const at = WIDTH * this.#unsavedLength;
+    this.#buffer[at] = atMs;
+    this.#buffer[at + 1] = caller;
+    this.#buffer[at + 2] = cost;
 
     this.#length += 1;
-    if (this.#length % MAX_UNSAVED === 0) this.#save();
+    this.#unsavedLength += 1;
+    if (this.#unsavedLength === MAX_UNSAVED) this.#save();
   }
 
   *[Symbol.iterator](): Generator<Entry> {
-    for (const numbers of joinSlices(this.#listBlocks())) {
-      const offsets = sortOffsets(numbers);
-      for (let index = 0; index < offsets.length; index += 1) {
-        const at = offsets[index]!;
+    for (const slice of this.#listSlices()) {
+      const numbers = sortByTime(slice);
+      for (let at = 0; at < numbers.length; at += WIDTH) {
         yield { atMs: numbers[at]!, caller: numbers[at + 1]!, cost: numbers[at + 2]! };
       }
     }
   }
 
-  /** Lists the blocks in the order of time, and those of one slice in the order of their arrival. */
-  *#listBlocks(): Generator<Block> {
+  get #unsaved(): Float64Array {
+    return this.#buffer.subarray(0, WIDTH * this.#unsavedLength);
+  }
+
+  /** Lists the slices in the order of time. Equal times within a slice are in the order of their arrival. */
+  *#listSlices(): Generator<Float64Array> {
     if (this.#database === undefined) {
-      const blocks = [...this.#unsaved].sort(([a], [b]) => a - b);
-      for (const [slice, numbers] of blocks) yield [slice, new Float64Array(numbers)];
+      yield this.#unsaved;
       return;
     }
 
     this.#save();
-    const select = this.#database.prepare("SELECT * FROM blocks ORDER BY slice, rowid");
-    for (const { slice, numbers } of select.iterate()) {
-      yield [slice as number, new Float64Array((numbers as Uint8Array).buffer)];
+    for (const { bytes } of this.#database.prepare(SELECT_SLICES).iterate()) {
+      yield new Float64Array((bytes as Uint8Array).buffer);
     }
   }
 
@@ -70,8 +75,10 @@ export class ExternalSort {
     try {
       this.#database ??= openTemporaryDatabase();
       const insert = this.#database.prepare("INSERT INTO blocks VALUES (?, ?)");
-      for (const [slice, numbers] of this.#unsaved) insert.run(slice, new Float64Array(numbers));
-      this.#unsaved.clear();
+      for (const block of cutIntoSlices(sortByTime(this.#unsaved))) {
+        insert.run(sliceOf(block[0]!), block);
+      }
+      this.#unsavedLength = 0;
     } catch (cause) {
       const remedy = "set TMPDIR to a writable folder with free space";
       throw new Error(`sorting needs a temporary file (${messageOf(cause)}); ${remedy}`, { cause });
@@ -79,42 +86,38 @@ export class ExternalSort {
   }
 }
 
-/** Yields the numbers of each slice. */
-function* joinSlices(blocks: Iterable<Block>): Generator<Float64Array> {
-  let parts: Float64Array[] = [];
-  let current: number | undefined;
-  for (const [slice, numbers] of blocks) {
-    if (slice !== current) {
-      yield concat(parts);
-      parts = [];
-      current = slice;
-    }
-    parts.push(numbers);
-  }
-  yield concat(parts);
+function sliceOf(atMs: number): number {
+  return Math.floor(atMs / SLICE_MS);
 }
 
-function concat(parts: readonly Float64Array[]): Float64Array {
-  if (parts.length === 1) return parts[0]!;
-
-  const joined = new Float64Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const part of parts) {
-    joined.set(part, at);
-    at += part.length;
+function* cutIntoSlices(sorted: Float64Array): Generator<Float64Array> {
+  let start = 0;
+  for (let end = WIDTH; end <= sorted.length; end += WIDTH) {
+    if (end < sorted.length && sliceOf(sorted[end]!) === sliceOf(sorted[start]!)) continue;
+    yield sorted.subarray(start, end);
+    start = end;
   }
-  return joined;
 }
 
-/** Returns the offsets of the entries in the order of time. Most logs have that order already. */
-function sortOffsets(numbers: Float64Array): number[] {
-  const offsets: number[] = [];
-  let isSorted = true;
-  for (let at = 0; at < numbers.length; at += WIDTH) {
-    offsets.push(at);
-    if (at > 0 && numbers[at]! < numbers[at - WIDTH]!) isSorted = false;
+/** Most logs are in the order of time already, and need no copy. */
+function sortByTime(numbers: Float64Array): Float64Array {
+  if (isSorted(numbers)) return numbers;
+
+  const offsets = Array.from({ length: numbers.length / WIDTH }, (_, index) => WIDTH * index);
+  offsets.sort((a, b) => numbers[a]! - numbers[b]!);
+
+  const sorted = new Float64Array(numbers.length);
+  for (let at = 0; at < sorted.length; at += 1) {
+    sorted[at] = numbers[offsets[Math.floor(at / WIDTH)]! + (at % WIDTH)]!;
   }
-  return isSorted ? offsets : offsets.sort((a, b) => numbers[a]! - numbers[b]!);
+  return sorted;
+}
+
+function isSorted(numbers: Float64Array): boolean {
+  for (let at = WIDTH; at < numbers.length; at += WIDTH) {
+    if (numbers[at]! < numbers[at - WIDTH]!) return false;
+  }
+  return true;
 }
 
 /** A database without a name is a file that the system frees when the process ends, even after a crash. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "vitest";
 import { ExternalSort } from "../../src/logs/external-sort.ts";
 
-for (const length of [100, 70_000]) {
+for (const length of [100, 140_000]) {
   test(`sorts ${length} entries by time, keeps the order of equal ones, and can do so again`, () => {
     const entries = Array.from({ length }, (_, index) => {
       return { atMs: ((index * 7_919) % 1_000) * 100.5, caller: index, cost: index % 3 };
