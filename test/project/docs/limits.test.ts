@@ -11,10 +11,12 @@ import {
   weighPolicies,
 } from "tidegate-control";
 import { atOnce } from "tidegate-control/base";
+import { MAX_LINE_LENGTH } from "tidegate-schema/text";
 import { test } from "vitest";
 import { HISTORY_BYTES } from "../../../packages/control/src/changes/sync/compactor.ts";
 import { MAX_CALLERS, ReplayRoom } from "../../../packages/replay/src/logs/replay-room.ts";
 import { MAX_BATCH, MAX_CALL_BYTES } from "../../../packages/server/src/calls/requests.ts";
+import { MAX_POLICY_BYTES } from "../../../packages/server/src/cli/admin/policy-file.ts";
 import { KEY_BYTES, maxBytesOf } from "../../../packages/server/src/cli/command-room.ts";
 import {
   MAX_CREDENTIAL_BYTES,
@@ -97,6 +99,8 @@ test("the table of limits has the numbers of the code", () => {
       "a service's file with certificates, a key or a password",
       ...fixed(size(MAX_CREDENTIAL_BYTES)),
     ],
+    ["the file of `policy set --file`", ...fixed(size(MAX_POLICY_BYTES))],
+    ["a line of a log", ...fixed(size(MAX_LINE_LENGTH))],
     ["a message of xDS", ...fixed(size(MAX_XDS_BYTES))],
     ["keys with a plan in the files", ...byHeap((heap) => about(rows(heap)))],
     ["overrides with a limit in the files", ...byHeap((heap) => about(own(heap)))],
