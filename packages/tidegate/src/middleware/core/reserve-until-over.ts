@@ -51,7 +51,7 @@ export function reserveUntilOver(
     // If the callback never runs, the result is a denial, or the abort by a disconnect.
     const onError = (error: unknown) =>
       signal?.aborted && error === signal.reason ? resolve("gone") : reject(error);
-    const options = { signal, maxQueueMs };
+    const options = signal ? { signal, maxQueueMs } : { maxQueueMs };
     scheduleSoon(limiter, requestsOf(charges), proceedAndHold, options).then(resolve, onError);
   });
   return disconnect === undefined ? decided : decided.finally(disconnect.stop);

@@ -1,7 +1,6 @@
 // The "exchange" of a standard Request and its Response: it reports when the response has been sent or the client has
 // left, so that the request can leave a queue, release its concurrency permit or be refunded.
 
-import type { IncomingMessage, ServerResponse } from "node:http";
 import { IS_WORKER } from "../../../platform/node-module.ts";
 import { systemTimer } from "../../../runtime/system.ts";
 import { ManualExchange, type RequestOutcome } from "../exchange.ts";
@@ -27,8 +26,8 @@ interface WorkerContext {
 
 /** @hono/node-server passes the objects of Node's server after the request. */
 interface NodeBindings {
-  readonly incoming: IncomingMessage;
-  readonly outgoing: ServerResponse;
+  readonly incoming: Parameters<typeof watchExchange>[0];
+  readonly outgoing: Parameters<typeof watchExchange>[1];
 }
 
 /** What the runtime passes to a handler besides the request. */
@@ -43,7 +42,7 @@ export class WebExchange extends ManualExchange<WebOutcome> implements Delivery 
   readonly #request: Request;
   readonly #runtime: Runtime;
   /** Set if Node's own response reports the end. Watching the body instead would cost ten plain checks. */
-  #nodeResponse: ServerResponse | undefined;
+  #nodeResponse: NodeBindings["outgoing"] | undefined;
   /** The status to report. It stays CLIENT_GONE until there is a response. */
   #status = CLIENT_GONE;
 
