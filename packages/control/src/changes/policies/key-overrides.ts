@@ -10,6 +10,7 @@ import { definitionIn, type FilePolicy, isFromApplication } from "../file-polici
 import { isBlock, isBlockedInFileSince, overrideSetBy } from "../layers.ts";
 import type { PolicyRules } from "../policy-rules.ts";
 import { findOverrideWarning } from "./change-warnings.ts";
+import { freezeOverride } from "./freeze-override.ts";
 import type { LivePolicy } from "./live-policy.ts";
 
 /** A policy, and the sources of its overrides. */
@@ -48,9 +49,8 @@ function toLayer(scope: OverrideScope, change: Change): OverrideLayer | undefine
   const override = acceptOrReport(scope, change, yieldsToBlock);
   if (override === undefined) return undefined;
 
-  // The limiter would copy an override that is not frozen.
   return {
-    override: Object.freeze(override),
+    override: freezeOverride(override),
     change,
     yieldsToBlock,
     outranks: reachOf(change, file),

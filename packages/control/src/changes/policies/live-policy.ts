@@ -14,6 +14,7 @@ import type { Change } from "../change.ts";
 import type { PolicyDefinition } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
 import type { PolicyRules } from "../policy-rules.ts";
+import { freezeOverride } from "./freeze-override.ts";
 import { findUnknownNames, type UnknownName } from "./unknown-names.ts";
 
 /** All methods throw TidegateError INVALID_OPTION if something does not fit. */
@@ -58,8 +59,7 @@ export class LivePolicy {
       return;
     }
     for (const override of file.overrides.values()) {
-      // The limiter would copy an override that is not frozen.
-      const adapted = Object.freeze(this.adaptOverride(override, file));
+      const adapted = freezeOverride(this.adaptOverride(override, file));
       this.compiled.overrides.set(override.key, [adapted]);
       yield;
     }

@@ -72,9 +72,10 @@ export function readEntry(
   return { options: copy, untilUs, effect, next, isOption: false };
 }
 
-/** The caller may change its object later. A frozen one needs no copy, which matters with 100,000 of them. */
+/** The caller may change its object later. A deeply frozen one needs no copy, which matters with 100,000. */
 function frozenCopy(override: OverrideOptions): OverrideOptions {
-  if (Object.isFrozen(override)) return override;
+  const parts = [override, override.limits, ...(override.limits ?? [])];
+  if (parts.every(Object.isFrozen)) return override;
 
   const limits = override.limits?.map((limit) => ({ ...limit }));
   return Object.freeze(limits === undefined ? { ...override } : { ...override, limits });

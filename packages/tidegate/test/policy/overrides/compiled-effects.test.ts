@@ -45,6 +45,22 @@ test("an override that is compiled again keeps its limit, its count and its plan
   assert.ok(added.mock.calls.length >= 4);
 });
 
+test.for([false, true])(
+  "a frozen override is compiled again from a copy (frozen list: %s)",
+  async (isListFrozen) => {
+    const added = vi.spyOn(compiledEffects!, "add").mockImplementation(() => {});
+    const hour = (limit: number) => ({ ...fixedWindow({ limit, window: "1h" }) });
+    const limits = [hour(3)];
+    if (isListFrozen) Object.freeze(limits);
+    const overrides = [{ key: "first", limits: [hour(2)] }, Object.freeze({ key: "a", limits })];
+    const limiter = createLimiter({ policies: { api: { limits: [hour(1)], overrides } } });
+
+    limits[0]!.limit = 100;
+    added.mock.lastCall![0].compiled = undefined;
+    assert.equal((await limiter.check({ policy: "api", key: "a" })).limit, 3);
+  },
+);
+
 test("keys that take turns mostly stay compiled if they are slightly too many", () => {
   const cache = new CompiledEffects(1_000);
   const slots = Array.from({ length: 1_050 }, (): CompiledSlot => ({ compiled: undefined }));
