@@ -5,8 +5,9 @@
 // Two nodes run in virtual time. Most tests take all units on one node, and then expect none on the other.
 
 import assert from "node:assert/strict";
-import { test } from "vitest";
+import { test, vi } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { ActiveKeyOf } from "../../../../src/coordination/gossip/counts/active-key.ts";
 import { fixedWindow, tokenBucket } from "../../../../src/index.ts";
 import type { PolicyOptions } from "../../../../src/policy/policy-options.ts";
 import { Cluster } from "../cluster.ts";
@@ -118,4 +119,16 @@ test("after a bucket is lowered, no node waits for more than one refill", async 
   // An empty bucket of 10 refills in 10 s. A debt of the old 1,000 units would take far longer.
   await cluster.pass(10_000);
   for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 2), 2);
+});
+
+test("forgiven units are charged for other limits, but not for the same ones compiled again", async () => {
+  const cluster = await createCluster({ limits: [LIMITS.bucket(10)] });
+  await exhaustOnBothNodes(cluster, "k");
+  const takeForgiven = vi.spyOn(ActiveKeyOf.prototype, "takeForgiven");
+
+  for (const limit of [10, 20]) {
+    setOnAllNodes(cluster, { limits: [LIMITS.bucket(limit)] });
+    await cluster.ask(0, "api", "k", 1);
+    assert.equal(takeForgiven.mock.calls.length > 0, limit !== 10);
+  }
 });
