@@ -123,7 +123,10 @@ export class JoinedLimiter {
 
       if (timers.now() > deadlineMs) {
         const { failure } = this.#node.redis;
-        const problem = `blocks, plans and overrides do not apply until Redis is reachable: ${failure}`;
+        const problem =
+          failure === undefined
+            ? `some blocks, plans and overrides do not apply: ${changes.failure}`
+            : `blocks, plans and overrides do not apply until Redis is reachable: ${failure}`;
         problems.set("sync", [problem]);
         return;
       }

@@ -1,7 +1,7 @@
 // The service: opens the node, and then each frontend. It starts even if the store does not answer yet, and lets calls
 // in flight finish before it stops.
 
-import type { Clock } from "tidegate";
+import { type Clock, TidegateError } from "tidegate";
 import type { AnyStore, Timer } from "tidegate/internal";
 import { createQueue, type Logger, systemTimers, type Timers, within } from "tidegate-control/base";
 import { Access } from "./access/access.ts";
@@ -230,7 +230,11 @@ async function openFrontends(
 
   await node.join(findOwnPort(frontends));
 
-  if (reusePort) await node.ready();
+  if (reusePort) {
+    await node.ready();
+    const { memoryError } = node.control.changes;
+    if (memoryError !== undefined) throw new TidegateError("INVALID_OPTION", memoryError.message);
+  }
   await open(frontendList.filter(([name]) => sharesPort(name)));
   releaseReadiness();
 }

@@ -50,6 +50,10 @@ export class SharedLog implements LogReplica {
   readonly guard: DeploymentGuard;
   /** Whether this copy has ever caught up with the primary. */
   hasSynced = false;
+  /** Why the last poll of the primary has failed, if it has. */
+  failure: string | undefined;
+  /** Called after each successful poll of the primary. */
+  onSynced: (() => void) | undefined;
   readonly #options: SharedLogOptions;
   readonly #local: LocalLog;
   /** Syncs with the other copies. */
@@ -72,6 +76,11 @@ export class SharedLog implements LogReplica {
     this.#replicas = new ReplicaSync({ ...options, log, local: this.#local, guard: this.guard });
     this.#compactor = new Compactor(log, this.#local, options);
     this.#alarm = new SyncAlarm(this.guard, options);
+  }
+
+  /** Set while this copy lacks changes because the heap is full. */
+  get memoryError(): Error | undefined {
+    return this.#replicas.memoryError;
   }
 
   /** Starts to follow the other copies. */
@@ -162,10 +171,18 @@ export class SharedLog implements LogReplica {
 
   async #pollPrimary(): Promise<void> {
     try {
-      await this.#withPrimary(async () => this.#compactor.afterPoll(await this.#syncPrimary()));
+      await this.#withPrimary(async () => {
+        const primary = await this.#syncPrimary();
+        // This node may be the primary itself, and lack the changes of a peer. Its compaction would delete those.
+        if (this.memoryError !== undefined) throw this.memoryError;
+        await this.#compactor.afterPoll(primary);
+      });
       this.hasSynced = true;
+      this.failure = undefined;
       this.#alarm.clear();
+      this.onSynced?.();
     } catch (error) {
+      this.failure = messageOf(error);
       this.#alarm.recordFailure(error);
     }
   }

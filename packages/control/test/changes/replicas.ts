@@ -6,6 +6,7 @@ import type { SavedChanges } from "../../../server/src/node/changes/saved-change
 import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
 import { type Change, inOrder } from "../../src/changes/change.ts";
 import type { ChangeLog } from "../../src/changes/change-log.ts";
+import { HeapBudget } from "../../src/changes/heap-budget.ts";
 import { Problems } from "../../src/changes/problems.ts";
 import { SharedLog } from "../../src/changes/shared-log.ts";
 import { SharedClock } from "../../src/cluster/shared-clock.ts";
@@ -45,7 +46,7 @@ export const block = (keys: Iterable<string>) => changeBlocks("set", keys);
 export const unblock = (keys: Iterable<string>) => changeBlocks("remove", keys);
 
 /** Returns a replica with a short history, and the keys that it has `blocked`. */
-export function createReplica(file?: SavedChanges, saved?: ChangeLog) {
+export function createReplica(file?: SavedChanges, saved?: ChangeLog, heap = new HeapBudget()) {
   const timers = createManualTimers();
   const problems = new Problems(createLogLines(), timers);
   /** Built only from the calls of `changed`, as the policies in force are. */
@@ -63,6 +64,7 @@ export function createReplica(file?: SavedChanges, saved?: ChangeLog) {
       sharedClock: new SharedClock(timers),
       problems,
       changed,
+      heap,
       historyBytes: HISTORY_BYTES,
       gracePolls: 1,
     },

@@ -174,7 +174,10 @@ function createNode(parts: NodeParts, closeLimiterAndData: NodeData["close"]): S
 
 /** A node must get no requests before it has the blocks and overrides of the others. */
 async function catchUp({ control, readiness }: NodeParts): Promise<void> {
-  await control.changes.catchUpFirst();
+  const { changes } = control;
+  await changes.catchUpFirst();
+  // An outage of Redis hits all nodes, so it does not delay the start. A full heap may hit this node alone.
+  if (changes.memoryError !== undefined) changes.onSynced = readiness.hold();
   // Until now, the node had only its own clock. If that is wrong, it may have ended saved blocks too early.
   await control.policies.expire();
   readiness.opened();

@@ -8,9 +8,11 @@ import { inSlices, mapSteps, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
 import { type LogHead, type LogPage, type LogWrite, NO_LOG } from "../../cluster/cluster.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
-import { type Change, parseChange } from "../change.ts";
+import { type Change, parseChange, sizeOf } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
+import type { OverrideDefinition } from "../definitions.ts";
 import type { HeapBudget } from "../heap-budget.ts";
+import { CHANGE_BYTES, weighEffect } from "../heap-use.ts";
 import type { Problems } from "../problems.ts";
 
 export interface LocalLogOptions {
@@ -59,7 +61,7 @@ export class LocalLog {
       );
       const changes = received.filter((change) => log.lacks(change));
       if (changes.length > 0) {
-        this.requireRoom();
+        if (this.isFull) throw this.noMemory();
         await file?.save(log, changes);
       }
       await this.#add(changes);
@@ -74,12 +76,27 @@ export class LocalLog {
     });
   }
 
-  /** @throws Error if the heap is full. A node with a larger one may have accepted more than this copy can hold. */
-  requireRoom(): void {
-    const { heap } = this.#options;
-    const changeBytes = this.#log.heapBytes;
-    if (heap === undefined || changeBytes <= heap.maxBytesTo("receive")) return;
-    throw new Error(`this process has no memory for more changes: ${heap.advise({ changeBytes })}`);
+  /** Whether the heap is full. A node with a larger one may have accepted more than this copy can hold. */
+  get isFull(): boolean {
+    return this.#log.heapBytes > (this.#options.heap?.maxBytesTo("receive") ?? Infinity);
+  }
+
+  noMemory(): Error {
+    const advice = this.#options.heap?.advise({ changeBytes: this.#log.heapBytes });
+    return new Error(`this process has no memory for more changes: ${advice}`);
+  }
+
+  /** Like add(), for the changes of another copy. Returns whether it has skipped some, because the heap is full. */
+  receive(changes: readonly Change[]): Promise<boolean> {
+    return this.#queue(async () => {
+      await this.#add(changes, (change) => this.#hasRoomFor(change));
+      return changes.some((change) => this.#log.lacks(change));
+    });
+  }
+
+  /** Drops changes without adopting a compaction time, so that older changes can still be added. */
+  drop(isDeleted: (change: Change) => boolean): Promise<void> {
+    return this.#queue(() => this.#drop(isDeleted));
   }
 
   /** Adds the changes that this copy lacks, in memory. */
@@ -120,8 +137,16 @@ export class LocalLog {
     );
   }
 
-  async #add(changes: readonly Change[]): Promise<void> {
-    const added = await inSlices(addAll(this.#log, changes), this.#options.timers);
+  /** Urgent changes may use the last reserve, as long as the node can still start with them. */
+  #hasRoomFor(change: Change): boolean {
+    if (!this.isFull) return true;
+    const log = this.#log;
+    const bytes = log.heapBytes + sizeOf(change) + CHANGE_BYTES + weighEffect(change);
+    return isUrgent(log, change) && bytes <= this.#options.heap!.maxBytesTo("start");
+  }
+
+  async #add(changes: readonly Change[], accepts = (_: Change) => true): Promise<void> {
+    const added = await inSlices(addAll(this.#log, changes, accepts), this.#options.timers);
     if (added.length > 0) await this.#options.changed(added, []);
   }
 
@@ -152,11 +177,25 @@ export class LocalLog {
   }
 }
 
-/** Adds the changes that a log lacks, and returns them. */
-function* addAll(log: ChangeLog, changes: readonly Change[]): Steps<Change[]> {
+/** Whether a change is a block, replaces one, or removes something that the log has. */
+function isUrgent(log: ChangeLog, change: Change): boolean {
+  const last = log.latest(change);
+  return isBlock(change) || (last?.isSet === true && (!change.isSet || isBlock(last)));
+}
+
+function isBlock({ isSet, after }: Change): boolean {
+  return isSet && (after as OverrideDefinition).blocked === true;
+}
+
+/** Adds the accepted changes that a log lacks, and returns them. */
+function* addAll(
+  log: ChangeLog,
+  changes: readonly Change[],
+  accepts: (change: Change) => boolean,
+): Steps<Change[]> {
   const added: Change[] = [];
   for (const change of changes) {
-    if (!log.lacks(change)) continue;
+    if (!log.lacks(change) || !accepts(change)) continue;
     log.add(change);
     added.push(change);
     yield;

@@ -18,9 +18,15 @@ export interface PullContext extends Pick<LocalLogOptions, "timers" | "sharedClo
   readonly guard: DeploymentGuard;
 }
 
-/** The result of reading a whole replica. */
-export interface Inventory {
+export interface Pulled {
   readonly lastPage: LogPage;
+  /** Whether our log has left out some changes, because the heap is full. */
+  readonly hasSkipped: boolean;
+}
+
+/** The result of reading a whole replica. */
+export interface Inventory extends Pulled {
+  /** Without those of the skipped changes, which may be too many for the heap. */
   readonly ids: ReadonlySet<string>;
   /** Its changes that our log has not taken, because they are older than our compaction. */
   readonly tooOld: readonly Change[];
@@ -32,12 +38,12 @@ export interface Inventory {
   readonly state: "complete" | "changed" | "damaged";
 }
 
-/** Pulls the changes after a position; none if both copies are equal. Returns the last page. */
+/** Pulls the changes after a position; none if both copies are equal. */
 export function pullAfter(
   context: PullContext,
   replica: LogReplica,
   position: number,
-): Promise<LogPage> {
+): Promise<Pulled> {
   return pull(context, replica, { knownDigest: context.log.digest, after: position });
 }
 
@@ -50,15 +56,16 @@ export async function pullAll(context: PullContext, replica: LogReplica): Promis
   const onPageAdded = (changes: readonly Change[], page: LogPage) => {
     statedDigests.add(page.digest);
     for (const change of changes) {
-      ids.add(change.id);
       digest = (digest + weightOf(change)) % DIGEST_RANGE;
+      if (context.log.lacks(change)) continue;
+      ids.add(change.id);
       if (context.log.find(change.id) === undefined) tooOld.push(change);
     }
   };
-  const lastPage = await pull(context, replica, { knownDigest: NO_DIGEST, after: 0, onPageAdded });
+  const pulled = await pull(context, replica, { knownDigest: NO_DIGEST, after: 0, onPageAdded });
 
-  if (digest === lastPage.digest) return { lastPage, ids, tooOld, state: "complete" };
-  return { lastPage, ids, tooOld, state: statedDigests.size > 1 ? "changed" : "damaged" };
+  if (digest === pulled.lastPage.digest) return { ...pulled, ids, tooOld, state: "complete" };
+  return { ...pulled, ids, tooOld, state: statedDigests.size > 1 ? "changed" : "damaged" };
 }
 
 interface PullOptions {
@@ -69,12 +76,12 @@ interface PullOptions {
   readonly onPageAdded?: (changes: readonly Change[], page: LogPage) => void;
 }
 
-/** Adds a replica's changes after a position to our log, and then adopts its head. Returns the last page. */
+/** Adds a replica's changes after a position to our log, and then adopts its head. */
 async function pull(
   context: PullContext,
   replica: LogReplica,
   { knownDigest, after, onPageAdded }: PullOptions,
-): Promise<LogPage> {
+): Promise<Pulled> {
   const { local, guard, timers } = context;
   // If a damaged replica can be discarded, its unreadable changes are skipped. Otherwise they fail the sync.
   const parse = replica.discard ? tryParseChange : parseChange;
@@ -84,11 +91,11 @@ async function pull(
   guard.accept(page);
   recordClock(context, replica, page, askedAtMs);
 
+  let hasSkipped = false;
   for (;;) {
-    if (page.entries.length > 0) local.requireRoom();
     const parsed = await inSlices(mapSteps(page.entries, parse), timers);
     const changes = parsed.filter((change) => change !== undefined);
-    await local.add(changes);
+    if (await local.receive(changes)) hasSkipped = true;
     onPageAdded?.(changes, page);
     if (page.isLast) break;
 
@@ -96,7 +103,7 @@ async function pull(
     guard.accept(page);
   }
   await local.adoptIfEqual(page);
-  return page;
+  return { lastPage: page, hasSkipped };
 }
 
 /** Reports a clock skew, even though the shared clock corrects for it: the shared clock may be the wrong one. */

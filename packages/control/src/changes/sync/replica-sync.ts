@@ -3,6 +3,9 @@
 // A sync reads only the changes after the last position, and then compares the digests, the checksums of both copies.
 // If they still differ, for example after a restart of Redis, the node compares all changes, and writes back those that
 // the replica lacks. A damaged copy in Redis counts as lost: the node keeps what it can read, and deletes the copy.
+//
+// A node whose heap is full skips changes, and its sync fails. It still drops what the replica has dropped, which may
+// make room. But it keeps its own compaction time, or else the skipped changes would count as deleted.
 
 import { isDeepStrictEqual } from "node:util";
 import { toIso, toMs } from "../../base/dates.ts";
@@ -39,6 +42,10 @@ interface Cursor {
   readonly compactedAt: string;
   /** The time of our last change. */
   readonly lastAt: string;
+  /** Whether our log lacks changes of the replica, because the heap was full. */
+  readonly hasSkipped: boolean;
+  /** Our digest, if the replica had all our changes. */
+  readonly deliveredDigest: number | undefined;
 }
 
 export class ReplicaSync {
@@ -46,6 +53,7 @@ export class ReplicaSync {
   /** By the name of the replica. */
   readonly #cursors = new Map<string, Cursor>();
   #hasDiscarded = false;
+  #memoryError: Error | undefined;
 
   constructor(context: PullContext) {
     this.#context = context;
@@ -56,20 +64,34 @@ export class ReplicaSync {
     return this.#hasDiscarded;
   }
 
+  /** Set while this node lacks changes because its heap is full. */
+  get memoryError(): Error | undefined {
+    return this.#memoryError;
+  }
+
   async sync(replica: LogReplica, role: "primary" | "peer"): Promise<void> {
-    const { log } = this.#context;
+    const { log, local } = this.#context;
     const cursor = this.#cursors.get(replica.name);
-    const pulled = await pullAfter(this.#context, replica, cursor?.position ?? 0);
+    const wasDelivered = cursor?.deliveredDigest === log.digest;
+    const news = await pullAfter(this.#context, replica, cursor?.position ?? 0);
+    const pulled = news.lastPage;
     this.#warnIfWiped(pulled, cursor);
 
     const digests = { ours: log.digest, theirs: pulled.digest };
     // A peer may differ only because it has not polled its primary yet. So wait until the same difference shows twice.
     const mayOnlyLag = role === "peer" && !isDeepStrictEqual(digests, cursor?.digests);
     const hasCompacted = pulled.compactedAt > (cursor?.compactedAt ?? "");
-    const mustReconcile = digests.ours !== digests.theirs && (hasCompacted || !mayOnlyLag);
-    const lastPage = mustReconcile ? await this.#reconcile(replica) : pulled;
+    const differs = digests.ours !== digests.theirs;
+    const isBehind = differs && (news.hasSkipped || cursor?.hasSkipped === true);
+    // A full node always differs. It must not read the whole replica with each poll, only to skip the same changes.
+    const onlyLacksRoom =
+      isBehind && local.isFull && wasDelivered && !hasCompacted && pulled.secret === log.secret;
+    const mustReconcile = differs && !onlyLacksRoom && (hasCompacted || !mayOnlyLag);
+    const inventory = mustReconcile ? await this.#reconcile(replica) : undefined;
+    const { lastPage, hasSkipped } = inventory ?? { lastPage: pulled, hasSkipped: isBehind };
 
-    if (digests.ours === digests.theirs) this.#noteDelivered(replica, log.lastAt);
+    if (!differs || onlyLacksRoom) this.#noteDelivered(replica, log.lastAt);
+    const isDelivered = onlyLacksRoom || inventory?.state === "complete";
 
     const { position, compactedAt } = lastPage;
     if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
@@ -79,7 +101,16 @@ export class ReplicaSync {
       digests,
       compactedAt,
       lastAt: log.lastAt,
+      hasSkipped,
+      deliveredDigest: isDelivered ? log.digest : undefined,
     });
+
+    if (hasSkipped) {
+      this.#memoryError = local.noMemory();
+      throw this.#memoryError;
+    }
+    // Another peer may be just as full, so a sync with it proves nothing.
+    if (role === "primary" || cursor?.hasSkipped || !local.isFull) this.#memoryError = undefined;
 
     const hasOtherHead = lastPage.secret !== log.secret || lastPage.compactedAt !== log.compactedAt;
     if (hasOtherHead) await replica.write({ head: log.head(), added: [], removed: [] });
@@ -110,18 +141,20 @@ export class ReplicaSync {
     else problems.reportRecurring("lost", LOST_WARNING);
   }
 
-  /** Makes a replica and our log equal by comparing all their changes. Returns the last page of the replica. */
-  async #reconcile(replica: LogReplica): Promise<LogPage> {
+  /** Makes a replica and our log equal by comparing all their changes. */
+  async #reconcile(replica: LogReplica): Promise<Inventory> {
     const { log, local } = this.#context;
-    const { lastPage, ids: theirIds, tooOld, state } = await this.#pullAllOrDiscard(replica);
+    const inventory = await this.#pullAllOrDiscard(replica);
+    const { lastPage, ids: theirIds, tooOld, state, hasSkipped } = inventory;
     // The next sync starts again.
-    if (state !== "complete") return lastPage;
+    if (state !== "complete") return inventory;
 
     // If the replica lacks a change from before its last compaction, it has dropped it, or never had it.
     const wasDroppedThere = ({ id, at }: Change) => at <= lastPage.compactedAt && !theirIds.has(id);
     // Every change is stored in Redis first, so only a peer can have missed one.
     if (lastPage.redis === undefined) await this.#reissueMissed(replica, lastPage, wasDroppedThere);
-    await local.adopt(lastPage, wasDroppedThere);
+    if (hasSkipped) await local.drop(wasDroppedThere);
+    else await local.adopt(lastPage, wasDroppedThere);
 
     // In turn, the replica must drop what our compaction has dropped.
     const droppedHere = tooOld.filter(({ at }) => at <= log.compactedAt);
@@ -132,7 +165,7 @@ export class ReplicaSync {
     const missingThere = log.changes.filter(({ id }) => !theirIds.has(id));
     for (const added of splitIntoPages(missingThere)) await replica.write({ added, removed: [] });
     this.#noteDelivered(replica, lastAt);
-    return lastPage;
+    return inventory;
   }
 
   /** A peer accepts no change from before its compaction. So those that it has missed get a time just after that. */
@@ -182,7 +215,8 @@ export class ReplicaSync {
   /** Reads the new changes of a peer. Returns whether it answers, and has dropped no change that this node has. */
   async #isOnOurSide({ replica, position }: Cursor): Promise<boolean> {
     const { log } = this.#context;
-    const page = await pullAfter(this.#context, replica, position).catch(() => undefined);
+    const pulled = await pullAfter(this.#context, replica, position).catch(() => undefined);
+    const page = pulled?.lastPage;
     return (
       page !== undefined && (page.compactedAt <= log.compactedAt || page.digest === log.digest)
     );

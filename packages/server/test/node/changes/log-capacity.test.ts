@@ -1,12 +1,13 @@
 // The limits that follow from the heap. The services here only assume a small one; test/behaviour/sizes has real ones.
 
 import assert from "node:assert/strict";
+import { HeapBudget } from "tidegate-control";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { beforeAll, test } from "vitest";
+import { beforeAll, test, vi } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";
 import { startNode } from "../../frontends/admin/support.ts";
@@ -111,4 +112,26 @@ test("a node stops receiving changes that it cannot hold, and reports that", {
     30_000,
   );
   assert.deepEqual([await limitOf(small, "c0"), await limitOf(small, "c2999")], [9, 1]);
+});
+
+test("a node that starts without memory for all changes is not ready until it has them", {
+  skip: withoutRedis,
+  tags: "release",
+}, async (t) => {
+  const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  const settings = { store: redis.url };
+  await assign(await start(t, 1_024 * MIB, settings), keysOf(1_000));
+
+  await assert.rejects(
+    start(t, 32.1 * MIB, { ...settings, reusePort: true }),
+    /no memory for more changes/,
+  );
+  const small = await start(t, 32.1 * MIB, settings);
+  assert.equal(await small.service.ready(), false);
+
+  const room = vi.spyOn(HeapBudget.prototype, "maxBytesTo").mockReturnValue(Infinity);
+  t.onTestFinished(() => room.mockRestore());
+  await eventually(async () => assert.ok(await small.service.ready()));
+  assert.equal(await limitOf(small, "c999"), 9);
 });
