@@ -28,7 +28,8 @@ x-image: &image
 
 x-tidegate: &tidegate
   <<: [*server, *image]
-  mem_limit: 512m
+  # Node's heap is half of it: enough for 100,000 customers in each of four policies.
+  mem_limit: 1g
   # Longer than drain.timeout, so that calls in flight can finish.
   stop_grace_period: 15s
   environment:

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { maxUsageKeys } from "../src/calls/usage/read-all.ts";
-import { calendarWindow, createLimiter, manualClock } from "../src/index.ts";
+import { calendarWindow, createLimiter, fixedWindow, manualClock } from "../src/index.ts";
 
 const request = { policy: "api", key: "ada" } as const;
 const create = () =>
@@ -30,4 +30,15 @@ test("usage() rejects a list whose results may not fit into the heap", async () 
     code: "INVALID_REQUEST",
     message: /must be a list of at most \d+ requests, .* read the list in parts$/,
   });
+});
+
+test("usage() has room for 100,000 keys in 128 MiB, and weighs a key by its limits", async () => {
+  assert.ok(maxUsageKeys(128 * 2 ** 20) >= 100_000 && maxUsageKeys(200 * 2 ** 20) >= 140_000);
+
+  const limits = ["1m", "1h"].map((window) => fixedWindow({ limit: 1, window }));
+  const limiter = createLimiter({ policies: { api: { limits } } });
+  await assert.rejects(
+    limiter.usage(new Array(maxUsageKeys()).fill(request)),
+    /read the list in parts$/,
+  );
 });

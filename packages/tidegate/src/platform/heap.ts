@@ -8,6 +8,7 @@ const MIB = 2 ** 20;
 const DEFAULT_HEAP_BYTES = 1_024 * MIB;
 
 const SIZE_OPTION = /--max[-_]old[-_]space[-_]size=(\d+)/g;
+const PERCENTAGE_OPTION = /--max[-_]old[-_]space[-_]size[-_]percentage[= ]([\d.]+)/g;
 
 /**
  * The room for lasting objects. V8 reports only a sum that includes the young generation. By default that part is
@@ -15,15 +16,29 @@ const SIZE_OPTION = /--max[-_]old[-_]space[-_]size=(\d+)/g;
  */
 export const HEAP_BYTES = readHeapBytes();
 
-function readHeapBytes(): number {
+export function readHeapBytes(): number {
   const reportedBytes = nodeModule("v8")?.getHeapStatistics().heap_size_limit;
   if (reportedBytes === undefined) return DEFAULT_HEAP_BYTES;
 
-  // The last option wins. Node reads the variable before the command line.
+  return Math.min(readChosenBytes() || reportedBytes, reportedBytes);
+}
+
+/** Returns 0 if no size was chosen. In Node, a percentage wins over a size, and both win over a worker's limit. */
+function readChosenBytes(): number {
+  const share = readOption(PERCENTAGE_OPTION) / 100;
+  if (share > 0) {
+    const containerBytes = globalThis.process.constrainedMemory() || Infinity;
+    return Math.floor(share * Math.min(containerBytes, nodeModule("os")!.totalmem()));
+  }
+  const workerMib = nodeModule("worker_threads")?.resourceLimits.maxOldGenerationSizeMb ?? 0;
+  return (readOption(SIZE_OPTION) || workerMib) * MIB;
+}
+
+/** The last option wins. Node reads the variable before the command line. */
+function readOption(pattern: RegExp): number {
   const { env, execArgv } = globalThis.process;
-  const option = [...`${env.NODE_OPTIONS} ${execArgv}`.matchAll(SIZE_OPTION)].at(-1);
-  const chosenBytes = Number(option?.[1]) * MIB;
-  return chosenBytes > 0 ? Math.min(chosenBytes, reportedBytes) : reportedBytes;
+  const option = [...[env.NODE_OPTIONS, ...execArgv].join(" ").matchAll(pattern)].at(-1);
+  return Number(option?.[1] ?? 0);
 }
 
 /** Returns the end of an error message: the size of the heap, and how to get one of at least `neededBytes`. */

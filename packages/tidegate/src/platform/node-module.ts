@@ -8,6 +8,7 @@ interface NodeModules {
   readonly perf_hooks: typeof import("node:perf_hooks");
   readonly timers: typeof import("node:timers");
   readonly v8: typeof import("node:v8");
+  readonly worker_threads: typeof import("node:worker_threads");
 }
 
 /**

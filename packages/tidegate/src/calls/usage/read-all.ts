@@ -10,18 +10,28 @@ import { runCall } from "../abort.ts";
 /** The number of keys that are read at once. */
 const BATCH_SIZE = 100;
 
-/** The heap for each key of a list. A result takes about 200 bytes per limit, and the application needs room too. */
-const HEAP_PER_KEY = 2_048;
+/** A request with its result, beside the limits in that. As measured on Node 24. */
+const KEY_BYTES = 410;
+const LIMIT_BYTES = 190;
+/** The rest is for the application and the garbage collector. */
+const HEAP_SHARE = 0.8;
 
-export function maxUsageKeys(heapBytes = HEAP_BYTES): number {
-  return Math.floor(heapBytes / HEAP_PER_KEY);
+export function maxUsageKeys(heapBytes = HEAP_BYTES, limitsPerKey = 1): number {
+  return Math.floor((HEAP_SHARE * heapBytes) / (KEY_BYTES + LIMIT_BYTES * limitsPerKey));
 }
 
-function requireRoom({ length }: readonly KeyRequest[]): void {
-  if (length <= maxUsageKeys()) return;
+function requireRoom(
+  { length }: readonly KeyRequest[],
+  read: { keys: number; limits: number },
+): void {
+  // A key counts as one limit until it has been read.
+  const limits = read.limits + length - read.keys;
+  if (length <= maxUsageKeys(HEAP_BYTES, limits / length)) return;
+
+  const maxKeys = maxUsageKeys(HEAP_BYTES, read.keys === 0 ? 1 : read.limits / read.keys);
   const problem = {
     path: ["requests"],
-    expected: `a list of at most ${maxUsageKeys()} requests`,
+    expected: `a list of at most ${maxKeys} requests`,
     got: `${length}`,
     remark: "all results must fit into the heap",
     remedy: "read the list in parts",
@@ -35,20 +45,22 @@ type Read<Result> = () => Promise<Result>;
  * Returns a call that reads one key, or a list of them in batches. Other work runs between two batches.
  * @param prepare validates a request, and returns a function that reads its key.
  */
-export function createReadAll<Result>(
+export function createReadAll<Result extends { readonly limits: readonly unknown[] }>(
   scheduler: Scheduler,
   prepare: (request: KeyRequest) => Read<Result>,
 ) {
   async function readList(requests: readonly KeyRequest[], signal?: AbortSignal) {
-    requireRoom(requests);
+    let limits = 0;
     const results: Result[] = [];
     for (let start = 0; start < requests.length; start += BATCH_SIZE) {
       if (start > 0) await new Promise<void>((resolve) => scheduler.afterTick(resolve));
       signal?.throwIfAborted();
+      requireRoom(requests, { keys: start, limits });
 
       const reads = prepareBatch(requests, start);
       const batchResults = await Promise.all(reads.map((read) => read()));
       results.push(...batchResults);
+      for (const result of batchResults) limits += result.limits.length;
     }
     return results;
   }
