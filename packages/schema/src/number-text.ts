@@ -4,8 +4,11 @@
 export const GROUPED_DIGITS = /^[1-9]\d{0,2}([_'’\s]\d{3})+$/;
 /** Groups after a point or a comma. Countries differ on which of them is the decimal mark. */
 const PUNCTUATED = /^[1-9]\d{0,2}(?:[.,]\d{3})+$/;
-/** A spreadsheet shows a number with more than 11 digits like this, and saves it as shown. */
-const ROUNDED = /^\d(?:[.,]\d+)?E\+\d\d$/;
+/**
+ * A spreadsheet shows a number with more than 11 digits like this, and saves it as shown. Without a decimal mark or a
+ * plus, as in "1e15", it may be a hexadecimal id.
+ */
+const ROUNDED = /^\d(?:[.,]\d+E\+?|E\+)\d{2,3}$/i;
 
 /** Returns the number for "10_000", "10 000" or "10'000"; undefined for any other text. */
 export function readGroupedNumber(text: string): number | undefined {

@@ -16,6 +16,12 @@ export function splitCells(record: string, delimiter: Delimiter): Cells {
   return SPLITTERS.get(delimiter)!(record);
 }
 
+/** Whether the cell at `index` of a valid record is in quotes. */
+export function isQuotedCell(record: string, delimiter: Delimiter, index: number): boolean {
+  const quoted = new RegExp(`(?<=^|${delimiter})[^\\S${delimiter}]*=?"[^"]*(?:""[^"]*)*"`, "g");
+  return record.replace(quoted, '"').split(delimiter)[index]?.startsWith('"') ?? false;
+}
+
 function createSplitter(delimiter: Delimiter): (record: string) => Cells {
   // Papa.parse() would set up a parser for each record, which takes three times as long.
   const parser = new Papa.Parser({ delimiter, newline: "\n" });

@@ -1,7 +1,7 @@
 // The entry point "tidegate-schema/table": reads the rows of a CSV file, whether a database, a spreadsheet or a person
 // has written it. It takes a line at a time, so that a log of any size fits, and a broken row spoils no other.
 
-import { DELIMITERS, type Delimiter, splitCells } from "./table-cells.ts";
+import { DELIMITERS, type Delimiter, isQuotedCell, splitCells } from "./table-cells.ts";
 import type { Line } from "./text.ts";
 
 /** The most lines of a title above the header, without the blank ones. */
@@ -23,12 +23,15 @@ export interface Row {
   readonly columns: readonly string[];
   /** In the order of `columns`. Cells without a named column may be missing at the end. */
   readonly cells: readonly string[];
+  isQuoted(index: number): boolean;
 }
 
 export interface BrokenRow {
   readonly line: number;
   /** The end of a sentence that begins with "the row" or "line 1". */
   readonly problem: string;
+  /** If the quotes are wrong, these are only a guess. */
+  readonly cells: readonly string[];
 }
 
 /** Returns the header in a line, if one of the usual delimiters gives names that pass `fits`. */
@@ -53,6 +56,11 @@ export function isBlank(text: string): boolean {
 /** Whether a cell is the mark of a database for a missing value. */
 export function isNull(cell: string): boolean {
   return cell === "NULL" || cell === "null" || cell === "\\N";
+}
+
+/** Like isNull(), for a column in which any text is valid. There, "NULL" in quotes is text. */
+export function isUnquotedNull(row: Omit<Row, "line">, index: number): boolean {
+  return isNull(row.cells[index] ?? "") && !row.isQuoted(index);
 }
 
 /** Takes the lines below a header, in order. It drops blank rows, and follows a repeated header of joined files. */
@@ -82,8 +90,8 @@ export class RowReader {
 
     const cells = splitCells(line.text, this.#delimiter);
     if (cells === "open-quote") this.#unfinished.push(line);
-    else if (cells === "wrong-quotes") this.#onRow({ line: line.number, problem: WRONG_QUOTES });
-    else this.#accept(cells, line.number);
+    else if (cells === "wrong-quotes") this.#rejectQuotes(line);
+    else this.#accept(cells, line.text, line.number);
   }
 
   end(): void {
@@ -100,29 +108,35 @@ export class RowReader {
     }
 
     const above = this.#unfinished.slice(0, -1).map(({ text, lineBreak }) => text + lineBreak);
-    const cells = splitCells(above.join("") + line.text, this.#delimiter);
+    const record = above.join("") + line.text;
+    const cells = splitCells(record, this.#delimiter);
     if (typeof cells === "string" || !this.#fitsHeader(cells)) this.#abandonRecord();
-    else this.#accept(cells, this.#unfinished.splice(0)[0]!.number);
+    else this.#accept(cells, record, this.#unfinished.splice(0)[0]!.number);
   }
 
   /** The first line was cut within its quotes, so the others are rows of their own. */
   #abandonRecord(): void {
     const [first, ...others] = this.#unfinished.splice(0);
-    this.#onRow({ line: first!.number, problem: WRONG_QUOTES });
+    this.#rejectQuotes(first!);
     for (const line of others) this.add(line);
   }
 
-  #accept(cells: readonly string[], line: number): void {
+  #rejectQuotes({ text, number }: Line): void {
+    this.#onRow({ line: number, problem: WRONG_QUOTES, cells: text.split(this.#delimiter) });
+  }
+
+  #accept(cells: readonly string[], record: string, line: number): void {
     if (cells.every((cell) => cell === "")) return;
 
     const columns = this.#columns;
     if (this.#repeatsHeader(cells)) {
       this.#columns = cells.map(toColumnName);
     } else if (this.#fitsHeader(cells)) {
-      this.#onRow({ line, columns, cells });
+      const isQuoted = (index: number) => isQuotedCell(record, this.#delimiter, index);
+      this.#onRow({ line, columns, cells, isQuoted });
     } else {
       const problem = `must have ${columns.length} fields like the header, got ${cells.length}`;
-      this.#onRow({ line, problem });
+      this.#onRow({ line, problem, cells });
     }
   }
 

@@ -1,6 +1,7 @@
 // Schemas of single values. Most use a check of the library, so that files accept the same values as code does.
 
 import {
+  adviseOnDuration,
   type DurationBounds,
   HAS_PLACEHOLDER,
   hasPlaceholder,
@@ -33,7 +34,10 @@ interface ReadingKeywords {
   readonly asWritten?: boolean;
 }
 
-/** A number or a boolean of a YAML file, with its spelling. As a key or a name, 0123 must not become "123". */
+/**
+ * A number or a boolean of a YAML file, with its spelling. As a key or a name, 0123 must not become "123". A duration
+ * such as 3.600s is marked too, because only files reject it: requests and saved changes may have it.
+ */
 export class Unquoted {
   readonly value: unknown;
   readonly source: string;
@@ -84,7 +88,12 @@ function findMisspelling(input: unknown, keywords: ReadingKeywords) {
 
   if (keywords.asWritten) {
     const isRounded = input instanceof Unquoted && isRoundedNumber(spelling);
-    return isRounded ? { wrong: `${spelling} ${IS_ROUNDED}` } : undefined;
+    const wrong = `${spelling} ${IS_ROUNDED}; if it is the real value, put it in quotes`;
+    return isRounded ? { wrong } : undefined;
+  }
+  if (input instanceof Unquoted && hasType(keywords, "string")) {
+    const remedy = adviseOnDuration(spelling);
+    if (remedy !== undefined) return { expected: "unambiguous", got: spelling, remedy };
   }
   const remedy = hasType(keywords, "integer") ? adviseOnThousands(spelling) : undefined;
   return remedy === undefined ? undefined : { expected: "a whole number", got: spelling, remedy };

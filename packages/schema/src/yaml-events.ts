@@ -10,51 +10,125 @@ import type { Edit, YamlSource } from "./yaml-source.ts";
 const UNDERINDENTED = "deficient indentation";
 /** Each repair costs another pass. This many characters take about a second. */
 const MAX_REPARSED_LENGTH = 20_000_000;
+const TOO_MANY_REPAIRS =
+  "too many lines are not YAML 1.2: their number times the size of the file may be 20 MB at most. " +
+  "Indent the lines within brackets, and put a space before each comment";
+
+/** A line that only closes brackets. */
+const CLOSING_LINE = /^ *[\]}][\]}, ]*(?:#.*)?$/gm;
+/** The start of a block scalar, in which indentation is content. */
+const BLOCK_SCALAR = /(?:^|\s)[|>][-+\d]*[ \t]*(?:#.*)?$/m;
+
+interface Repair {
+  readonly edits: readonly Edit[];
+  readonly kind: "closing-lines" | "indentation" | "character";
+}
 
 /** Text that was copied from a web page or a chat has these, where YAML needs a space. */
 const MISPLACED_NO_BREAK_SPACE = /(?<=^|[\s:,{[-])\u00a0|\u00a0$/m;
 export const HAS_NO_BREAK_SPACE =
   "the line has a no-break space (U+00A0), which YAML does not count as a space: replace it by a normal one";
 
-/** Returns undefined after a report. It may edit the source. */
-export function readEvents(source: YamlSource): Event[] | undefined {
+/**
+ * Returns undefined after a report. It may edit the source.
+ * @param isLenient whether lines within quotes need no indentation, as in Envoy's files.
+ */
+export function readEvents(source: YamlSource, isLenient: boolean): Event[] | undefined {
   // If a line in brackets is not indented, it is more likely that a bracket above it was never closed.
   let firstSuspect: FileProblem | undefined;
+  const repairsByLine = new Map<number, Repair["kind"]>();
 
   for (let parsedLength = 0; ; parsedLength += source.text.length) {
     const result = tryToParse(source.text);
-    if (Array.isArray(result)) return joinNumbers(result, source.text);
+    if (Array.isArray(result)) {
+      const swallowed = findSwallowedLine(source, result, repairsByLine, isLenient);
+      if (swallowed === undefined) return joinNumbers(result, source.text);
+      source.problems.push(swallowed);
+      return undefined;
+    }
 
     const repair = findRepair(source.text, result);
-    if (repair === undefined || parsedLength > MAX_REPARSED_LENGTH) {
+    if (repair === undefined) {
       source.problems.push(firstSuspect ?? explainSyntaxError(source, result));
       return undefined;
     }
 
-    if (repair.isDoubtful) firstSuspect ??= explainSyntaxError(source, result);
-    source.edit(repair);
+    const offset = result.mark?.position ?? 0;
+    if (repair.kind === "indentation" && !"]}".includes(source.text[offset]!)) {
+      firstSuspect ??= explainSyntaxError(source, result);
+    }
+    if (parsedLength > MAX_REPARSED_LENGTH) {
+      if (firstSuspect) source.problems.push(firstSuspect);
+      source.report(offset, TOO_MANY_REPAIRS);
+      return undefined;
+    }
+
+    for (const { start } of repair.kind === "character" ? [] : repair.edits) {
+      repairsByLine.set(source.positionAt(start).line, repair.kind);
+    }
+    source.edit(repair.edits);
   }
 }
 
-/** Returns the edit that makes YAML 1.2 of a form which other parsers accept, such as that of envoyproxy/ratelimit. */
-function findRepair(
-  text: string,
-  { reason, mark }: YAMLException,
-): (Edit & { readonly isDoubtful?: boolean }) | undefined {
+/** Returns the edits that make YAML 1.2 of a form which other parsers accept, such as that of envoyproxy/ratelimit. */
+function findRepair(text: string, { reason, mark }: YAMLException): Repair | undefined {
   const at = mark?.position ?? 0;
   if (at >= text.length) return undefined;
 
   // A line within brackets or quotes is not indented, such as that of the closing bracket.
-  if (reason === UNDERINDENTED) {
-    const start = at - (mark?.column ?? 0);
-    return { start, end: start, text: "  ", isDoubtful: !"]}".includes(text[at]!) };
-  }
+  if (reason === UNDERINDENTED) return indentLine(text, at - (mark?.column ?? 0));
 
   const around = text.slice(at - 1, at + 1);
   // A comment has no space before it.
-  if (/^["'\]}]#$/.test(around)) return { start: at, end: at, text: " " };
+  if (/^["'\]}]#$/.test(around)) {
+    return { kind: "character", edits: [{ start: at, end: at, text: " " }] };
+  }
   // An apostrophe is escaped in double quotes.
-  if (around === "\\'" && reason.includes("escape")) return { start: at - 1, end: at, text: "" };
+  if (around === "\\'" && reason.includes("escape")) {
+    return { kind: "character", edits: [{ start: at - 1, end: at, text: "" }] };
+  }
+  return undefined;
+}
+
+/** If one closing bracket is not indented, the later ones are probably not either. One pass repairs them all. */
+function indentLine(text: string, lineStart: number): Repair {
+  const indent = (start: number) => ({ start, end: start, text: "  " });
+  const rest = text.slice(lineStart);
+  const closing = Array.from(rest.matchAll(CLOSING_LINE), ({ index }) => lineStart + index);
+
+  if (closing[0] === lineStart && !BLOCK_SCALAR.test(rest)) {
+    return { kind: "closing-lines", edits: closing.map(indent) };
+  }
+  return { kind: "indentation", edits: [indent(lineStart)] };
+}
+
+/** Finds a line that a repair has made part of a string: one after an unclosed quote, or a surplus bracket. */
+function findSwallowedLine(
+  source: YamlSource,
+  events: readonly Event[],
+  repairsByLine: ReadonlyMap<number, Repair["kind"]>,
+  isLenient: boolean,
+): FileProblem | undefined {
+  if (repairsByLine.size === 0) return undefined;
+
+  for (const event of events) {
+    if (event.type !== EVENT_ID.SCALAR || event.valueStart === NO_OFFSET) continue;
+
+    const { style } = event;
+    const isQuoted = style === SCALAR_STYLE.SINGLE_QUOTED || style === SCALAR_STYLE.DOUBLE_QUOTED;
+    const position = source.positionAt(event.valueStart);
+    const lastLine = source.positionAt(event.valueEnd).line;
+    for (let line = position.line + 1; line <= lastLine; line += 1) {
+      const kind = repairsByLine.get(line);
+      if (kind !== undefined && isQuoted && !isLenient) {
+        return { message: `not valid YAML: close the quote, or indent line ${line}`, position };
+      }
+      if (kind === "closing-lines" && style === SCALAR_STYLE.PLAIN) {
+        const message = "not valid YAML: the bracket was never opened";
+        return { message, position: { ...position, line, column: 1 } };
+      }
+    }
+  }
   return undefined;
 }
 

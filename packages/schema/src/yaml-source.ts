@@ -43,11 +43,17 @@ export class YamlSource {
     return { file: this.#name, line, column: Math.max(1, column) };
   }
 
-  /** All later offsets move. */
-  edit({ start, end, text }: Edit): void {
-    const { line } = this.#findLine(start);
-    this.#text = this.#text.slice(0, start) + text + this.#text.slice(end);
-    this.#added.set(line, (this.#added.get(line) ?? 0) + text.length - (end - start));
+  /** All later offsets move. The edits must be in the order of the text. */
+  edit(edits: readonly Edit[]): void {
+    let edited = "";
+    let copiedUpTo = 0;
+    for (const { start, end, text } of edits) {
+      const { line } = this.#findLine(start);
+      this.#added.set(line, (this.#added.get(line) ?? 0) + text.length - (end - start));
+      edited += this.#text.slice(copiedUpTo, start) + text;
+      copiedUpTo = end;
+    }
+    this.#text = edited + this.#text.slice(copiedUpTo);
     this.#lineStarts = undefined;
   }
 

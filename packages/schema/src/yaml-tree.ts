@@ -7,7 +7,7 @@
 //   The list is the node 3, and its end is 6.
 
 import { CORE_SCHEMA, EVENT_ID, type Event, getScalarValue, SCALAR_STYLE } from "js-yaml";
-import { redactText } from "tidegate/internal/options";
+import { adviseOnDuration, redactText } from "tidegate/internal/options";
 import { Unquoted } from "./values.ts";
 import { findOffset, NO_OFFSET } from "./yaml-offsets.ts";
 import type { YamlSource } from "./yaml-source.ts";
@@ -99,6 +99,8 @@ export class YamlTree {
     if (event?.type !== EVENT_ID.SCALAR) return undefined;
 
     const text = getScalarValue(this.#source.text, event);
+    if (!this.isLenient && adviseOnDuration(text) !== undefined) return new Unquoted(text, text);
+
     const tag = this.#readTag(event);
     const isString =
       tag === undefined ? event.style !== SCALAR_STYLE.PLAIN : !TAGS_OF_PLAIN_VALUES.includes(tag);

@@ -96,7 +96,7 @@ export function readYamlDocuments(
   options: YamlOptions,
 ): { documents: unknown[]; problems: FileProblem[] } {
   const source = new YamlSource(name, decodeText(bytes));
-  const events = readEvents(source);
+  const events = readEvents(source, true);
   if (events === undefined) return { documents: [], problems: source.problems };
 
   const tree = new YamlTree(source, events, { isLenient: true });
@@ -120,7 +120,8 @@ function parseTree(
   bytes: Uint8Array,
   options: YamlOptions,
 ): YamlTree | undefined {
-  const events = readEvents(source);
+  const isLenient = options.isLenient?.([]) ?? false;
+  const events = readEvents(source, isLenient);
   if (events === undefined) return undefined;
 
   const document = events[DOCUMENT];
@@ -129,7 +130,6 @@ function parseTree(
     return undefined;
   }
 
-  const isLenient = options.isLenient?.([]) ?? false;
   const tree = new YamlTree(source, events, { isLenient });
   if (hasInvalidBytes(bytes, source.text)) reportInvalidBytes(source, events);
   reportNoBreakSpace(source, events, isLenient);

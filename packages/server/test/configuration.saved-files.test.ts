@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
+import { parseLimit } from "../src/cli/admin/limit-option.ts";
+import { parseTime } from "../src/cli/admin/time-range.ts";
 import { loadConfiguration } from "../src/configuration.ts";
 import { accepted, inDirectory, rejected } from "./config/support.ts";
 
@@ -48,7 +50,23 @@ for (const [quirk, content, message] of [
     CLEAN.replace("10000", "1,000,000"),
     /:4:43: .*got 1,000,000; .* write 1000000$/,
   ],
-  ["a rounded key", CLEAN.replace("acme", "1.23457E+15"), /:6:16: .* a spreadsheet has rounded/],
+  ["a rounded key", CLEAN.replace("acme", "1.23457E+15"), /:6:16: .* has rounded.* in quotes$/],
+  ["a point in a window", CLEAN.replace("1h", "3.600s"), /:4:58: .* 3600s, and otherwise 3600ms$/],
+  [
+    "a point in the period of a rate",
+    CLEAN.replace(LIMIT, '{ algorithm: token-bucket, capacity: 5, refill: "100/3.600s" }'),
+    /:4:\d+: .* 3600s, and otherwise 3600ms$/,
+  ],
+  [
+    "an unclosed quote",
+    `${CLEAN}      - key: "ada\n        blocked: true\n      - key: bob"\n        blocked: true\n`,
+    /:7:15: not valid YAML: close the quote/,
+  ],
+  [
+    "a surplus bracket",
+    "a: {\n  b: 1\n}\nc: d\n}\n",
+    /:5:1: not valid YAML: the bracket was never opened/,
+  ],
   ["no-break spaces as indentation", CLEAN.replaceAll("  ", "\u00a0 "), /:2:1: .* no-break space/],
   ["a no-break space after a key", CLEAN.replace("acme", "acme\u00a0"), /:6:20: .* no-break space/],
   ["CR and a mistake", CLEAN.replaceAll("\n", "\r").replace("1h", "1x"), /:4:58: /],
@@ -66,4 +84,19 @@ test("a rate in braces may have a comma between its thousands", async () => {
   const { policies } = accepted(await load(CLEAN.replace(LIMIT, limit)));
 
   assert.partialDeepStrictEqual(policies.api!.limits, [{ refill: "1,000/h", capacity: 5 }]);
+});
+
+test("a decimal duration that cannot be thousands is accepted, and so is any such key", async () => {
+  const content = CLEAN.replace("1h", "0.250s").replace("acme", "3.600s");
+
+  assert.partialDeepStrictEqual(accepted(await load(content)).policies.api, {
+    limits: [{ window: "0.250s" }],
+    overrides: [{ key: "3.600s" }],
+  });
+});
+
+test("the options of commands reject a point that may group thousands", () => {
+  const advice = /write 3600s, and otherwise 3600ms/;
+  assert.throws(() => parseLimit("token-bucket capacity=5 refill=100/3.600s"), advice);
+  assert.throws(() => parseTime("3.600s", 0), advice);
 });

@@ -6,7 +6,7 @@ import {
   findHeader,
   type Header,
   isBlank,
-  isNull,
+  isUnquotedNull,
   MAX_TITLE_LINES,
   type Row,
   RowReader,
@@ -15,7 +15,6 @@ import type { Line } from "tidegate-schema/text";
 import { splitCaddyConsole, splitJsonLine } from "./json-lines.ts";
 import {
   CONVERT_THE_LOG,
-  isSkipped,
   MILLISECOND_NAMES,
   type SkippedLine,
   type SplitLine,
@@ -41,12 +40,43 @@ const DATE_CELL = /\d[-./:]\d+[-./:]\d|^\d+:\d\d|\d,? \d{4}$|^\d+ \w+ \d{4}/;
 
 type Content = SplitLine | SkippedLine;
 
+/** A line that names a time column. It is the header once a row has a time there: "Date,March 2026" is a title. */
+class HeaderCandidate {
+  readonly header: Header;
+  readonly line: Line;
+  readonly linesBelow: Line[] = [];
+  readonly #rows: RowReader;
+  #isConfirmed = false;
+
+  constructor(header: Header, line: Line, hasTime: (row: Row | BrokenRow) => boolean) {
+    this.header = header;
+    this.line = line;
+    this.#rows = new RowReader(header, (row) => {
+      this.#isConfirmed ||= hasTime(row);
+    });
+  }
+
+  get isConfirmed(): boolean {
+    return this.#isConfirmed;
+  }
+
+  get isInQuotes(): boolean {
+    return this.#rows.isInQuotes;
+  }
+
+  add(line: Line): void {
+    this.linesBelow.push(line);
+    this.#rows.add(line);
+  }
+}
+
 /** Takes the lines of one file, in order. A header, a title or a comment has no content. */
 export class LineSplitter {
   readonly #timeColumns: readonly string[];
   readonly #onContent: (content: Content, line: number) => void;
   #w3cColumns: readonly string[] | undefined;
   #rows: RowReader | undefined;
+  #candidate: HeaderCandidate | undefined;
   /** The unknown lines at the top, which may be the title of a table. Undefined once it is clear that they are not. */
   #title: Line[] | undefined = [];
 
@@ -59,50 +89,84 @@ export class LineSplitter {
   add(line: Line): void {
     const { text, number } = line;
     if (this.#rows?.isInQuotes) this.#rows.add(line);
+    else if (this.#candidate?.isInQuotes) this.#addBelow(this.#candidate, line);
     else if (text.startsWith("#")) this.#w3cColumns = readW3cHeader(text) ?? this.#w3cColumns;
     else if (isBlank(text)) return;
     else if (this.#w3cColumns) this.#onContent(splitW3cRow(text, this.#w3cColumns), number);
     else if (this.#rows) this.#rows.add(line);
+    else if (this.#candidate) this.#addBelow(this.#candidate, line);
     else this.#addWithoutTable(line);
   }
 
   end(): void {
+    while (this.#candidate) this.#settle(this.#candidate);
     this.#rejectTitle();
     this.#rows?.end();
   }
 
   #addWithoutTable(line: Line): void {
-    const { text, number } = line;
+    const { text } = line;
     const content = splitJsonLine(text) ?? splitServerLine(text) ?? splitCaddyConsole(text);
-    const header = content ? undefined : findHeader(text, (columns) => this.#isHeader(columns));
+    const header = content ? undefined : this.#findHeader(text);
 
     if (header) {
-      this.#openTable(header);
-    } else if (!content && this.#title && this.#title.length < MAX_TITLE_LINES) {
-      this.#title.push(line);
-    } else {
+      this.#candidate = new HeaderCandidate(header, line, (row) => this.#hasTime(row));
+    } else if (content) {
       this.#rejectTitle();
-      this.#onContent(content ?? explainUnknown(text), number);
+      this.#onContent(content, line.number);
+    } else {
+      this.#addUnknown(line);
     }
   }
 
-  /** One of the columns must be named like a time. But "Date,2026-01-31" is a line of a title. */
-  #isHeader(columns: readonly string[]): boolean {
-    return (
-      columns.some((name) => this.#timeColumns.includes(name)) &&
-      !columns.some((name) => DATE_CELL.test(name))
-    );
+  #addUnknown(line: Line): void {
+    if (this.#title && this.#title.length < MAX_TITLE_LINES) {
+      this.#title.push(line);
+    } else {
+      this.#rejectTitle();
+      this.#onContent(explainUnknown(line.text), line.number);
+    }
+  }
+
+  #addBelow(candidate: HeaderCandidate, line: Line): void {
+    const other = candidate.isInQuotes ? undefined : this.#findHeader(line.text);
+    candidate.add(line);
+
+    const isReplaced = other && other.columns.join() !== candidate.header.columns.join();
+    const isOverdue = candidate.linesBelow.length > MAX_TITLE_LINES && !candidate.isInQuotes;
+    if (candidate.isConfirmed || isOverdue) this.#settle(candidate);
+    else if (isReplaced) this.#settle(candidate, false);
+  }
+
+  /** Even if no row has a time, a candidate without a date is the header. Each row then gets its own message. */
+  #settle(candidate: HeaderCandidate, mayBeHeader = true): void {
+    const { header, line, linesBelow, isConfirmed } = candidate;
+    const hasDate = header.columns.some((name) => DATE_CELL.test(name));
+    this.#candidate = undefined;
+
+    if (isConfirmed || (mayBeHeader && !hasDate)) this.#openTable(header);
+    else this.#addUnknown(line);
+    for (const below of linesBelow) this.add(below);
+  }
+
+  /** One of the columns must be named like a time. */
+  #findHeader(text: string): Header | undefined {
+    return findHeader(text, (columns) => columns.some((name) => this.#timeColumns.includes(name)));
+  }
+
+  #hasTime(row: Row | BrokenRow): boolean {
+    if ("problem" in row) return false;
+
+    const [timeColumn = ""] = this.#timeColumns.filter((name) => row.columns.includes(name));
+    return parseInstant(row.cells[row.columns.indexOf(timeColumn)]) !== undefined;
   }
 
   #openTable(header: Header): void {
     const format = header.delimiter === "\t" ? "tab-separated" : "CSV";
 
     // In a file that was sorted, rows may stand above the header. Unlike a title, they have a time in its column.
-    const [timeColumn = ""] = this.#timeColumns.filter((name) => header.columns.includes(name));
     const above = new RowReader(header, (row) => {
-      const content = splitRow(row, format);
-      const hasTime = !isSkipped(content) && parseInstant(content.fields(timeColumn)) !== undefined;
-      if (hasTime) this.#onContent(content, row.line);
+      if (this.#hasTime(row)) this.#onContent(splitRow(row, format), row.line);
     });
     for (const line of this.#title ?? []) above.add(line);
     above.end();
@@ -131,8 +195,7 @@ function splitRow(row: Row | BrokenRow, format: string): Content {
   const { columns, cells } = row;
   const read = (name: string) => {
     const index = columns.indexOf(name);
-    const cell = index < 0 ? undefined : cells[index];
-    return cell === undefined || isNull(cell) ? undefined : cell;
+    return index < 0 || isUnquotedNull(row, index) ? undefined : cells[index];
   };
   return { format, names: columns, fields: withStandardNames(read) };
 }
@@ -144,7 +207,8 @@ function readW3cHeader(text: string): string[] | undefined {
 
 function splitW3cRow(text: string, columns: readonly string[]): Content {
   const cells = text.includes("\t") ? text.split("\t") : text.trimEnd().split(" ");
-  if (cells.length === columns.length) return splitRow({ line: 0, columns, cells }, "W3C");
+  if (cells.length === columns.length)
+    return splitRow({ line: 0, columns, cells, isQuoted: () => false }, "W3C");
   return {
     problem: `must have ${columns.length} fields like the header, got ${cells.length}`,
     isRequest: true,

@@ -15,6 +15,8 @@ for (const [quirk, text] of Object.entries({
   "quotes after spaces": CLEAN.replace(/[^,\n]+/g, ' "$&"'),
   "CR as the line end": CLEAN.replaceAll("\n", "\r"),
   "a title with a date": `Report,Requests\nDate,2026-01-31\n\n${CLEAN}`,
+  "a title with a month": `Date,March 2026\n${CLEAN}`,
+  "a column that is named like a date": CLEAN.replace("note", "Q1 2026"),
   "empty rows and columns": `${CLEAN.replaceAll("\n", ",,\n")},,,,,\n`,
   "a repeated header": `${HEADER}${FIRST}\ufeff${HEADER}${SECOND}`,
   "a row above the header": FIRST + HEADER + SECOND,
@@ -34,6 +36,17 @@ for (const [quirk, text] of Object.entries({
     ]);
   });
 }
+
+test("null in quotes is a caller", () => {
+  const log = read(CLEAN.replace("bob", '"null"'), FIELDS);
+  assert.deepEqual([...log.callers.keys()], ["ada", "null"]);
+});
+
+test("a first row without a time does not hide the header", () => {
+  const log = read(`${HEADER}soon,eve,1,x\n${FIRST.repeat(200)}`, FIELDS);
+  assert.deepEqual([...log.callers.keys()], ["ada"]);
+  assert.match(log.firstSkipped!, /^line 2 has no time/);
+});
 
 test("NULL is no caller", () => {
   const log = read(CLEAN.replace("bob", "NULL"), FIELDS);

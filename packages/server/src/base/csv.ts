@@ -1,6 +1,8 @@
 // Writes CSV that is safe to open in a spreadsheet. Keys come from strangers, and a spreadsheet would run a cell such
 // as =HYPERLINK(...) as a formula, even in quotes. So such a cell gets an apostrophe in front.
 
+import { isNull } from "tidegate-schema/table";
+
 /** If such a cell has apostrophes in front already, it gets one more, so that the escape is reversible. */
 const FORMULA = /^['\s]*[=+\-@＝＋－＠]/;
 /** A cell with only these characters needs no quotes, whichever delimiter the spreadsheet expects. */
@@ -19,7 +21,8 @@ export function looksLikeFormula(text: string): boolean {
 
 function writeText(text: string): string {
   const escaped = FORMULA.test(text) ? `'${text}` : text;
-  return PLAIN_CELL.test(escaped) ? escaped : `"${escaped.replaceAll('"', '""')}"`;
+  const isPlain = PLAIN_CELL.test(escaped) && !isNull(escaped);
+  return isPlain ? escaped : `"${escaped.replaceAll('"', '""')}"`;
 }
 
 /** Removes the apostrophe that writeCsvLine() has added to a cell. */

@@ -7,7 +7,7 @@ import { isRoundedNumber } from "tidegate-schema";
 import { isNull, type Row } from "tidegate-schema/table";
 import type { Line } from "tidegate-schema/text";
 import { looksLikeFormula, writeCsvLine } from "../base/csv.ts";
-import { CsvError, readCell, readCsv } from "./read-csv.ts";
+import { type Cells, CsvError, hasTitleLabel, readCell, readCsv } from "./read-csv.ts";
 
 const COLUMNS = ["key", "plan", "until"];
 /** Columns for people, which are ignored. */
@@ -45,17 +45,26 @@ export function readCsvRows(
   plans: readonly string[],
   add: (row: CsvRow, line: number) => void,
 ): CsvError | undefined {
-  const isRow = (row: Row) => findPlan(readCell(row, "plan"), plans) !== undefined;
+  const classify = (line: Cells) => classifyAboveHeader(line, plans);
 
-  return readCsv(bytes, { isHeader, isRow, replaceHeader: rejectFirstLine }, (row) => {
+  return readCsv(bytes, { isHeader, classify, replaceHeader: rejectFirstLine }, (row) => {
     rejectUnnamedCell(row);
     const writtenPlan = readCell(row, "plan");
     const plan = findPlan(writtenPlan, plans);
     // A database has no plan for this customer.
     if (plan === undefined && isNull(writtenPlan)) return;
 
+    const key = readCell(row, "key");
+    if (key !== key.trim() && writtenPlan !== writtenPlan.trim()) {
+      const remedy = "export the columns without their padding, or without quotes";
+      throw new CsvError(
+        `key ${show(key)} and its plan are padded with spaces: ${remedy}`,
+        row.line,
+      );
+    }
+
     // The key is a slice of the file, which it would keep in memory.
-    const override = { key: ownCopy(readCell(row, "key")), plan: plan ?? writtenPlan };
+    const override = { key: ownCopy(key), plan: plan ?? writtenPlan };
     const until = readCell(row, "until");
     const hasEnd = until !== "" && !isNull(until) && until !== "infinity";
     add(hasEnd ? { ...override, until } : override, row.line);
@@ -75,6 +84,16 @@ function isHeader(columns: readonly string[], line: number): boolean {
     if (names.indexOf(name) < index) throw new CsvError(`the column ${name} is named twice`, line);
   }
   return true;
+}
+
+function classifyAboveHeader(line: Cells, plans: readonly string[]) {
+  const [key, plan] = [readCell(line, "key"), readCell(line, "plan")];
+  if (key === "" || plan === "") return "title";
+
+  const hasPlan = findPlan(plan, plans) !== undefined || isNull(plan);
+  if (!hasTitleLabel(line)) return hasPlan ? "row" : "doubtful";
+  // "Plan,Pro" says what the file lists, but a customer may be called "report".
+  return hasPlan && !/^plans?:?$/i.test(key) ? "doubtful" : "title";
 }
 
 function rejectFirstLine(line: Line | undefined): never {

@@ -7,6 +7,7 @@ import {
   findHeader,
   type Header,
   isBlank,
+  isUnquotedNull,
   MAX_TITLE_LINES,
   type Row,
   RowReader,
@@ -23,6 +24,14 @@ import {
 
 const NOT_TEXT = "the file is not text: save it as CSV in UTF-8, and do not pack it";
 
+const IS_NULL = "stands for a missing value: delete the row, or put quotes around the key";
+
+/** The usual first cells of a title, such as "Date", "Exported by", "Customers in May" or "Region:". */
+const TITLE_LABEL =
+  /^(?:customers(?: .*)?|(?:title|report|date|period|source|plans?|customer list|export(?:ed)?|generated|created|updated)(?: (?:at|by|on|date))?|[\p{L} ]+:)$/iu;
+/** A space, or a character without width such as U+200B. */
+const INVISIBLE_EDGE = /^[\s\p{Cf}]|[\s\p{Cf}]$/u;
+
 /** Ends the reading of a file. */
 export class CsvError extends Error {
   readonly line: number;
@@ -33,13 +42,15 @@ export class CsvError extends Error {
   }
 }
 
+export type Cells = Pick<Row, "columns" | "cells">;
+
 export interface CsvFormat {
   /** Whether a line with these names is the header. It may throw a CsvError. */
   isHeader(columns: readonly string[], line: number): boolean;
   /** Returns the header for a file without one, or throws a CsvError. */
   replaceHeader(firstLine: Line | undefined): Header;
-  /** Whether a line above the header is a row, as in a file that was sorted, and not a title. */
-  isRow(row: Row): boolean;
+  /** A line above the header may be a row, as in a file that was sorted. A doubtful one is an error. */
+  classify(line: Cells): "row" | "title" | "doubtful";
 }
 
 /**
@@ -62,6 +73,9 @@ export function readCsv(
       throw new CsvError(`key ${show(key)} ${HAS_INVALID_BYTES}`, row.line);
     }
     if (isRoundedNumber(key)) throw new CsvError(`key ${show(key)} ${IS_ROUNDED}`, row.line);
+    if (isUnquotedNull(row, row.columns.indexOf("key"))) {
+      throw new CsvError(`key ${key} ${IS_NULL}`, row.line);
+    }
     add(row);
   }
 
@@ -76,9 +90,36 @@ export function readCsv(
 }
 
 /** Returns "" if the file lacks the column. */
-export function readCell({ columns, cells }: Row, name: string): string {
+export function readCell({ columns, cells }: Cells, name: string): string {
   const index = columns.indexOf(name);
   return index < 0 ? "" : (cells[index] ?? "");
+}
+
+/** Whether the first filled cell of a line is typical of a title. */
+export function hasTitleLabel({ cells }: Cells): boolean {
+  return TITLE_LABEL.test(cells.find((cell) => cell !== "") ?? "");
+}
+
+/** Finds the keys that begin or end with an invisible character. They are valid, but rarely meant. */
+export class InvisibleEdges {
+  #first: string | undefined;
+  #count = 0;
+
+  check(key: string, line: number): void {
+    const edge = INVISIBLE_EDGE.exec(key)?.[0];
+    if (edge === undefined) return;
+
+    const code = edge.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0");
+    const name = edge === " " ? "a space" : `the invisible character U+${code}`;
+    this.#first ??= `${line}: key ${show(key)} begins or ends with ${name}, which requests must have too`;
+    this.#count += 1;
+  }
+
+  /** Returns one warning for the whole file, if any. */
+  describe(file: string): string | undefined {
+    const total = this.#count > 1 ? ` (${this.#count} keys are like this)` : "";
+    return this.#first && `${file}:${this.#first}${total}`;
+  }
 }
 
 function readRows(text: string, format: CsvFormat, onRow: (row: Row | BrokenRow) => void): void {
@@ -96,7 +137,16 @@ function readRows(text: string, format: CsvFormat, onRow: (row: Row | BrokenRow)
 
   function startAtHeader(header: Header): RowReader {
     const above = new RowReader(header, (row) => {
-      if ("cells" in row && format.isRow(row)) onRow(row);
+      const kind = format.classify({ columns: header.columns, cells: row.cells });
+      if (kind === "row") onRow(row);
+      if (kind !== "doubtful") return;
+
+      const text = show(row.cells.join(header.delimiter));
+      const remedy = "move it below the header, or delete it";
+      throw new CsvError(
+        `${text} is above the header, and may be a row or a title: ${remedy}`,
+        row.line,
+      );
     });
     for (const line of title) above.add(line);
     above.end();

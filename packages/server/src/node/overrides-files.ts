@@ -14,6 +14,7 @@ import { MAX_FILE_BYTES } from "../config/find-file.ts";
 import type { Loading } from "../config/loading.ts";
 import { type CsvRows, nameOverride } from "../config/override-names.ts";
 import { type CsvRow, readCsvRows } from "../config/overrides-csv.ts";
+import { InvisibleEdges } from "../config/read-csv.ts";
 
 /** A file that names the wrong plans may have a problem in each row. */
 const MAX_PROBLEMS = 100;
@@ -44,11 +45,16 @@ export function appendOverrideRows(
   }
 
   const problems = new RowProblems(file, loading);
+  const invisibleEdges = new InvisibleEdges();
   const syntaxError = readCsvRows(bytes, Object.keys(plans), (row, line) => {
+    invisibleEdges.check(row.key, line);
     for (const message of tryToAdd(row, line)) problems.report(message, line);
   });
   if (syntaxError !== undefined) problems.report(syntaxError.message, syntaxError.line);
   problems.reportTotalIfCut();
+
+  const warning = invisibleEdges.describe(file);
+  if (warning !== undefined) loading.warnings.push(warning);
 
   loading.csvRows.set(name, list.positions);
   return list.overrides;

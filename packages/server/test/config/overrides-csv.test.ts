@@ -71,6 +71,7 @@ for (const [quirk, csv] of Object.entries({
   "CR as the line end": CLEAN.replaceAll("\n", "\r"),
   "UTF-16": Buffer.from(`\ufeff${CLEAN}`, "utf16le"),
   "a title with other delimiters": `Customers, in January\n;;\n${CLEAN.replaceAll(",", ";")}`,
+  "a title that names a plan": `Plan,Pro,\nDate,2026-01-31\n${CLEAN}`,
   "blank lines": `\n${CLEAN}  \n,,\n`,
   "empty columns": CLEAN.replace(/^.+$/gm, ",$&,,"),
   "a repeated header": `${HEADER}${FIRST}\ufeffPlan,Key,Until\npro-plus,M\u00fcller,2099-01-31T12:00:00Z`,
@@ -93,6 +94,20 @@ for (const [quirk, csv] of Object.entries({
 test("a key in quotes keeps its spaces", async () => {
   const { overrides } = accepted(await loadWithCsv('key,plan\n" a , b ",pro')).policies.api!;
   assert.equal(overrides![1]!.key, " a , b ");
+});
+
+test("a key with an invisible end gets a warning with its line", async () => {
+  const padded = await loadWithCsv('key,plan\na,pro\n"b  ",pro\n"c  ",pro');
+  assert.match(padded.warnings.join("\n"), /^c.csv:3: key "b {2}" .* a space.*\(2 keys/m);
+
+  const pasted = await loadWithCsv("key,plan\n\u200bacme,pro");
+  assert.match(pasted.warnings.join("\n"), /^c.csv:2: key .* U\+200B/m);
+});
+
+test("exported keys that resemble a missing value or a rounded number are read back", async () => {
+  const rows = ["NULL", "null", "\\N", "1e15"].map((key) => ({ key, plan: "pro" }));
+  const { policies } = accepted(await loadWithCsv(CSV_HEADER + writeCsvRows(rows)));
+  assert.deepEqual(policies.api!.overrides!.slice(1), rows);
 });
 
 test("the case of a plan counts if two plans differ in nothing else", async () => {
@@ -141,6 +156,27 @@ const WRONG_FILES = [
     expected: /^c.csv:1:1: the file is not text: save it as CSV/,
   },
 
+  {
+    name: "an unknown plan above the header",
+    csv: "acme,proo\nkey,plan\nzeta,pro",
+    expected: /^c.csv:1:1: "acme,proo" is above the header, and may be a row or a title/,
+  },
+  {
+    name: "a short row above the header",
+    csv: "acme,pro\nkey,plan,until\nzeta,pro,",
+    expected: /^c.csv:1:1: the row must have 3 fields/,
+  },
+  {
+    name: "an open quote above the header",
+    csv: '"acme,pro\nkey,plan\nzeta,pro',
+    expected: /^c.csv:1:1: the row is not valid CSV/,
+  },
+  {
+    name: "a title that may be a customer",
+    csv: "Report,Pro\nkey,plan\nzeta,pro",
+    expected: /^c.csv:1:1: "Report,Pro" is above the header/,
+  },
+
   // The syntax and the encoding.
   {
     name: "a short row",
@@ -173,6 +209,21 @@ const WRONG_FILES = [
     name: "a rounded key",
     csv: `${CSV_HEADER}a,pro,\n"1,23457E+15",pro,`,
     expected: /^c.csv:3:1: key "1,23457E\+15" is a number that a spreadsheet has rounded/,
+  },
+  ...["1.23457e+15", "1.23457E+015", "1.23457E15"].map((key) => ({
+    name: `the rounded key ${key}`,
+    csv: `${CSV_HEADER}${key},pro,`,
+    expected: /^c.csv:2:1: key .* a spreadsheet has rounded/,
+  })),
+  ...["NULL", "\\N"].map((key) => ({
+    name: `the key ${key}`,
+    csv: `plan,key\n"pro",${key}`,
+    expected: /^c.csv:2:1: key .* stands for a missing value/,
+  })),
+  {
+    name: "padding within quotes",
+    csv: 'key,plan\n"acme    ","pro   "',
+    expected: /^c.csv:2:1: key "acme {4}" and its plan are padded/,
   },
   {
     name: "a time without a zone",

@@ -13,7 +13,13 @@ export { requestError } from "../policy/request.ts";
 
 // Single values: numbers, names, durations, URLs and credentials.
 
-export { type DurationBounds, parseBoundedDuration, parseDuration } from "../options/duration.ts";
+export {
+  adviseOnDuration,
+  type DurationBounds,
+  parseBoundedDuration,
+  parseDuration,
+  rejectThousandsPoint,
+} from "../options/duration.ts";
 export { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "../options/key-prefix.ts";
 export {
   MAX_UNITS,

@@ -86,6 +86,28 @@ export function suggestUnits(value: number): string {
   return `a duration with its unit, such as "${value}s" or "${value}ms"`;
 }
 
+const THOUSANDS_POINT = /(?<![\d.,_])[1-9]\d{0,2}\.\d{3}\s*(?<unit>[a-z]+)/i;
+
+/**
+ * Returns how to write a duration such as "3.600s" without doubt, also as the period of a rate; undefined for any other
+ * text. This is for files and commands. In code, a point is always the decimal mark.
+ */
+export function adviseOnDuration(text: string): string | undefined {
+  const match = /^\s*\d/.test(text) ? THOUSANDS_POINT.exec(text) : null;
+  if (match === null || !isDurationUnit(match.groups!.unit!.toLowerCase())) return undefined;
+
+  const [term] = match;
+  const decimal = tryParseDuration(term);
+  const otherwise = decimal.kind === "duration" ? `, and otherwise ${decimal.milliseconds}ms` : "";
+  return `if the point groups thousands, write ${term.replace(".", "")}${otherwise}`;
+}
+
+/** Throws if an option of a command has a duration such as "3.600s". */
+export function rejectThousandsPoint(field: FieldName, value: unknown): void {
+  const remedy = typeof value === "string" ? adviseOnDuration(value) : undefined;
+  if (remedy !== undefined) throw optionError(field, "unambiguous", value, remedy);
+}
+
 const FORMATTED_UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 });
 
 /** Uses the largest unit that divides the period: "1m" for 60 s. The stored ids of limits depend on this format. */

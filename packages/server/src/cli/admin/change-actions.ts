@@ -1,6 +1,7 @@
 // The admin commands that change something. Each export takes the arguments of its command, and returns the output.
 
 import type { PolicyOptions } from "tidegate";
+import { rejectThousandsPoint } from "tidegate/internal/options";
 import {
   editsBetween,
   type OverrideDefinition,
@@ -79,6 +80,7 @@ export async function setOverride(
   key: string,
 ): Promise<string> {
   const { limit, plan, only, unlimited, for: duration, until } = client.options;
+  rejectThousandsPoint("--for", duration);
   if (limit === undefined && plan === undefined && unlimited === undefined) {
     throw new Error("pass --limit, --plan or --unlimited");
   }
@@ -123,6 +125,7 @@ export function removeOverride(client: AdminClient, policy: string, key: string)
 
 export function block(client: AdminClient, policy: string, key: string): Promise<string> {
   const { for: duration, until } = client.options;
+  rejectThousandsPoint("--for", duration);
   const fields = { key, blocked: true, for: duration, until };
   return sendChange(client, "PUT", `${policyPath(policy)}/overrides`, fields);
 }

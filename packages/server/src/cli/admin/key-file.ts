@@ -7,7 +7,15 @@ import { show } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import { findHeader } from "tidegate-schema/table";
 import { unescapeFormula } from "../../base/csv.ts";
-import { CsvError, type CsvFormat, readCell, readCsv } from "../../config/read-csv.ts";
+import {
+  type Cells,
+  CsvError,
+  type CsvFormat,
+  hasTitleLabel,
+  InvisibleEdges,
+  readCell,
+  readCsv,
+} from "../../config/read-csv.ts";
 import type { Context } from "../context.ts";
 
 const NEEDS_HEADER =
@@ -20,12 +28,12 @@ const NEEDS_HEADER =
 export async function readKeyFile(file: string, context: Context): Promise<string[]> {
   const name = file === "-" ? "the standard input" : file;
   const keys = new Set<string>();
+  const invisibleEdges = new InvisibleEdges();
   let hasHeader = true;
 
   const format: CsvFormat = {
     isHeader: (columns) => columns.includes("key"),
-    // In a plain list, a title cannot be told from a key.
-    isRow: ({ columns }) => columns.length === 1,
+    classify: classifyAboveHeader,
     replaceHeader(firstLine) {
       const first = firstLine && findHeader(firstLine.text, (columns) => columns.length > 1);
       if (first) throw new CsvError(NEEDS_HEADER, firstLine.number);
@@ -38,13 +46,26 @@ export async function readKeyFile(file: string, context: Context): Promise<strin
   const problem = readCsv(await readBytes(file, context), format, (row) => {
     const key = readCell(row, "key");
     if (key === "") throw new CsvError("the row has no key", row.line);
+    invisibleEdges.check(key, row.line);
     // The file may be an earlier output of the command.
     keys.add(hasHeader ? unescapeFormula(key) : key);
   });
   if (problem !== undefined) throw new Error(`${name}, line ${problem.line}: ${problem.message}`);
   // The program in front of a pipe may have failed.
   if (keys.size === 0) throw new Error(`${name} has no keys`);
+
+  const warning = invisibleEdges.describe(name);
+  if (warning !== undefined) context.stderr.write(`warning: ${warning}\n`);
   return [...keys];
+}
+
+function classifyAboveHeader(line: Cells) {
+  // In a plain list, a title cannot be told from a key.
+  if (line.columns.length === 1) return "row";
+
+  const key = readCell(line, "key");
+  const isSentence = line.cells.length === 1 && key.includes(" ");
+  return key === "" || isSentence || hasTitleLabel(line) ? "title" : "doubtful";
 }
 
 async function readBytes(file: string, { directory, openStdin }: Context): Promise<Buffer> {

@@ -12,6 +12,7 @@ import {
   describeLimit,
   optionError,
   readLimitId,
+  rejectThousandsPoint,
   validateLimit,
 } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
@@ -32,7 +33,9 @@ export function parseLimit(text: string): Limit {
 
   const options = pairs.map((pair) => {
     const equalsAt = pair.indexOf("=");
-    return [pair.slice(0, equalsAt), parseValue(pair.slice(equalsAt + 1))];
+    const [name, value] = [pair.slice(0, equalsAt), pair.slice(equalsAt + 1)];
+    if (name !== "name" && name !== "unit") rejectThousandsPoint(name, value);
+    return [name, parseValue(value)];
   });
   return { algorithm, ...Object.fromEntries(options) };
 }

@@ -1,7 +1,7 @@
 // The options --from and --to.
 
 import { type Command, InvalidArgumentError } from "commander";
-import { parseDuration } from "tidegate/internal/options";
+import { adviseOnDuration, parseDuration } from "tidegate/internal/options";
 import { systemTimers, toIso, toMs } from "tidegate-control/base";
 
 const FORMS = "03:00 in your time zone, 2h for two hours ago, or 2027-01-31T03:00:00Z";
@@ -25,8 +25,11 @@ export function parseTime(text: string, nowMs: number): string {
     const on = (dayMs: number) => new Date(dayMs).setHours(Number(hours), Number(minutes), 0, 0);
     return toIso(on(nowMs) <= nowMs ? on(nowMs) : on(nowMs - DAY_MS));
   }
+  const isDate = /^\d{4}-/.test(text);
+  const remedy = isDate ? undefined : adviseOnDuration(text);
+  if (remedy !== undefined) throw new InvalidArgumentError(`It is ambiguous: ${remedy}.`);
   try {
-    return toIso(/^\d{4}-/.test(text) ? toMs(text) : nowMs - parseDuration("time", text));
+    return toIso(isDate ? toMs(text) : nowMs - parseDuration("time", text));
   } catch {
     throw new InvalidArgumentError(`It must be a time such as ${FORMS}.`);
   }

@@ -24,7 +24,7 @@ import {
   whole,
   withRun,
 } from "tidegate-schema";
-import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "../rule-schema.ts";
+import { looseFlag, RULE_EXAMPLE, ruleList } from "../rule-schema.ts";
 import { MAX_UINT32, UNITS } from "../units.ts";
 
 // UNITS is sorted from the longest to the shortest. Error messages list the shortest first.
@@ -58,14 +58,20 @@ function goInteger(min: number, max: number): Schema<number> {
   });
 }
 
-const replaced = section({ name: text("the name of another limit", /./) }, "{ name: basic }");
+/** A string as envoyproxy/ratelimit reads it: with its spelling, even if it looks like a rounded number. */
+function goText(expected?: string, pattern?: RegExp): Schema<string> {
+  const schema = text(expected, pattern);
+  return withRun(schema, (input, report) => parsePart(schema, spellingOf(input), report));
+}
+
+const replaced = section({ name: goText("the name of another limit", /./) }, "{ name: basic }");
 
 const limitEntries = {
   unit: optional(unit),
   requests_per_unit: optional(goInteger(0, MAX_UINT32), { default: 0 }),
   unit_multiplier: optional(goInteger(1, CENTURY_SECONDS), { default: 1 }),
   unlimited: optional(looseFlag, { default: false }),
-  name: optional(text(), { default: "" }),
+  name: optional(goText(), { default: "" }),
   replaces: optional(list(replaced, "a list such as [{ name: basic }]"), { default: [] }),
 };
 
@@ -129,7 +135,8 @@ const plainData: Schema<unknown> = checked((_, value) => {
 }, ANY_JSON);
 
 const ruleEntries = {
-  ...matchEntries,
+  key: goText("a name such as user", /./),
+  value: optional(goText()),
   rate_limit: optional(rateLimit),
   shadow_mode: optional(looseFlag),
   share_threshold: optional(looseFlag),
@@ -158,7 +165,7 @@ const rules: Schema<readonly RatelimitRule[]> = ruleList(
 );
 
 export const ratelimitFile = section(
-  { domain: text("the domain of Envoy's rate limit filter", /./), descriptors },
+  { domain: goText("the domain of Envoy's rate limit filter", /./), descriptors },
   "{ domain: edge, descriptors: [] }",
 );
 

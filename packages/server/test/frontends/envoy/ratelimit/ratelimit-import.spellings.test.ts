@@ -69,3 +69,33 @@ test("an unlimited rule may have an unknown unit", () => {
 test("a point between thousands is rejected, as it is there", () => {
   assert.match(importFile(CLEAN.replace("4096", "10.000")).problems[0]!.message, /got 10\.000/);
 });
+
+test("a value that looks like a rounded number is a string", () => {
+  const withValue = (value: string) => importFile(`${CLEAN}    value: ${value}\n`);
+
+  assert.deepEqual(withValue("1.23457E+15").problems, []);
+  assert.deepEqual(withValue("1.23457E+15"), withValue('"1.23457E+15"'));
+});
+
+test("a line within quotes needs no indentation", () => {
+  assert.deepEqual(
+    importFile(CLEAN.replace("user", '"a\nb"')),
+    importFile(CLEAN.replace("user", "a b")),
+  );
+});
+
+/** Returns a file with 600 rules, each of which ends in `end`. */
+function manyRules(end: string): string {
+  const rule = (index: number) =>
+    `  - key: user${index}\n    rate_limit: { unit: hour, requests_per_unit: 4096${end}\n`;
+  return `domain: edge\ndescriptors:\n${Array.from({ length: 600 }, (_, index) => rule(index)).join("")}`;
+}
+
+test("hundreds of closing brackets need no indentation", () => {
+  assert.deepEqual(importFile(manyRules("\n}")), importFile(manyRules("}")));
+});
+
+test("too many other lines without indentation get a message with the limit", () => {
+  const { problems } = importFile(manyRules(",\nunlimited: false }"));
+  assert.match(problems.at(-1)!.message, /^too many lines .* 20 MB/);
+});
