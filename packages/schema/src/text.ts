@@ -6,7 +6,7 @@ import { DecodeStream, decodeBuffer } from "encoding-sniffer";
 
 /** UTF-8, unless a byte order mark names another encoding. The longest mark has three bytes. */
 const DECODING = { userEncoding: "utf-8", maxBytes: 3 };
-const MAX_LINE_LENGTH = 16 * 2 ** 20;
+export const MAX_LINE_LENGTH = 16 * 2 ** 20;
 
 /** Decoding puts this character in the place of invalid bytes. */
 export const REPLACEMENT = "\ufffd";

@@ -6,6 +6,7 @@ import { createSecureContext } from "node:tls";
 import { optional, whyUnreadable } from "tidegate-schema";
 import { fileName } from "./file-name.ts";
 import type { Loading } from "./loading.ts";
+import { requireCredentialSize } from "./read-file.ts";
 import { DamagedPem, readPem } from "./read-pem.ts";
 
 /** Declares a setting that names a file in PEM. */
@@ -67,6 +68,7 @@ function parseFile(
   const kind = FILE_KINDS[setting];
   let pem: string | undefined;
   try {
+    requireCredentialSize(path);
     pem = readPem(path);
     return kind.parse(pem);
   } catch (error) {

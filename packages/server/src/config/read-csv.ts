@@ -26,9 +26,13 @@ const NOT_TEXT = "the file is not text: save it as CSV in UTF-8, and do not pack
 
 const IS_NULL = "stands for a missing value: delete the row, or put quotes around the key";
 
+const TITLE_WORDS =
+  "title|report|date|period|source|plans?|customer list|export|exported|generated|created|updated";
 /** The usual first cells of a title, such as "Date", "Exported by", "Customers in May" or "Region:". */
-const TITLE_LABEL =
-  /^(?:customers(?: .*)?|(?:title|report|date|period|source|plans?|customer list|export(?:ed)?|generated|created|updated)(?: (?:at|by|on|date))?|[\p{L} ]+:)$/iu;
+const TITLE_LABEL = new RegExp(
+  String.raw`^(?:customers(?: .*)?|(?:${TITLE_WORDS})(?: (?:at|by|on|date))?|[\p{L} ]+:)$`,
+  "iu",
+);
 /** A space, or a character without width such as U+200B. */
 const INVISIBLE_EDGE = /^[\s\p{Cf}]|[\s\p{Cf}]$/u;
 

@@ -1,8 +1,6 @@
 // The keys for `tidegate usage --keys`: one on each line, or the column "key" of a CSV file.
 
-import { readFile } from "node:fs/promises";
 import { resolve } from "node:path";
-import { buffer } from "node:stream/consumers";
 import { show } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import { findHeader } from "tidegate-schema/table";
@@ -16,6 +14,8 @@ import {
   readCell,
   readCsv,
 } from "../../config/read-csv.ts";
+import { MAX_FILE_BYTES, readFileUpTo, readStreamUpTo } from "../../config/read-file.ts";
+import { requireRoomForKeys } from "../command-room.ts";
 import type { Context } from "../context.ts";
 
 const NEEDS_HEADER =
@@ -69,10 +69,15 @@ function classifyAboveHeader(line: Cells) {
 }
 
 async function readBytes(file: string, { directory, openStdin }: Context): Promise<Buffer> {
+  let bytes: Buffer;
   try {
-    if (file === "-" && openStdin) return await buffer(openStdin());
-    return await readFile(resolve(directory, file));
+    bytes =
+      file === "-" && openStdin
+        ? await readStreamUpTo(MAX_FILE_BYTES, openStdin())
+        : readFileUpTo(MAX_FILE_BYTES, resolve(directory, file));
   } catch (error) {
     throw new Error(`the file ${show(file)} cannot be read: ${whyUnreadable(error)}`);
   }
+  requireRoomForKeys(show(file), bytes);
+  return bytes;
 }
