@@ -278,3 +278,9 @@ test("a dashboard prints no zeros for counts in an application's memory", {
     /in the memory of the application/,
   );
 });
+
+test("a key with an invisible end gets a warning with its line", async (t) => {
+  const { service } = await startInJanuary(t);
+  const { stderr } = await runUsage(service, "api", "ada\nbob\u200b");
+  assert.match(stderr, /^warning: keys.csv:2: key .* U\+200B/m);
+});
