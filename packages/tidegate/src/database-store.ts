@@ -6,6 +6,7 @@ import { invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
+import { reuseStore } from "./ports/reuse-store.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { createSystemClock } from "./runtime/system-clock.ts";
 import { type OutageMessages, UNTIL_BACK } from "./runtime/warnings.ts";
@@ -61,7 +62,8 @@ export function createBuiltInStore(
   database: BuiltInDatabase,
   options: KeyValueStoreOptions,
 ): Store {
-  return createDatabaseStore(database, options, { name: database.name, builtIn: database });
+  const kind = { name: database.name, builtIn: database };
+  return reuseStore(database.client, options, () => createDatabaseStore(database, options, kind));
 }
 
 /**

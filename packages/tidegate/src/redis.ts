@@ -5,6 +5,7 @@ import { invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
+import { reuseStore } from "./ports/reuse-store.ts";
 import type { StoreLink } from "./ports/shared-store.ts";
 import { watchFreezes } from "./runtime/freeze-watch.ts";
 import { outsideRequest } from "./runtime/outside-request.ts";
@@ -49,6 +50,10 @@ export type { RedisStoreOptions } from "./stores/redis/store-options.ts";
  */
 export function redisStore(options: RedisStoreOptions): Store {
   const valid = readOptions(options);
+  return reuseStore(options.client ?? options.send, valid, () => createStore(options, valid));
+}
+
+function createStore(options: RedisStoreOptions, valid: ValidOptions): Store {
   let store = openStore(valid);
 
   // The connection for a `url` closes with the last limiter. A later limiter, as in the next test, gets a new one.

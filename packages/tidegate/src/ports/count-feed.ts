@@ -17,22 +17,28 @@ export interface CountListener {
 }
 
 export class CountFeed {
-  /** The limiters of a process share a listener, so it may occur several times. */
-  readonly #subscriptions: CountListener[] = [];
+  /** The limiters of a process share a listener, so each has a reference count. */
+  readonly #subscriptions = new Map<CountListener, number>();
   /** Each listener once. */
   #listeners: readonly CountListener[] = [];
 
   subscribe(listener: CountListener): void {
-    this.#subscriptions.push(listener);
-    this.#listeners = [...new Set(this.#subscriptions)];
+    this.#changeSubscriptions(listener, 1);
   }
 
   unsubscribe(listener: CountListener): void {
-    this.#subscriptions.splice(this.#subscriptions.indexOf(listener), 1);
-    this.#listeners = [...new Set(this.#subscriptions)];
+    this.#changeSubscriptions(listener, -1);
   }
 
   publish(policy: Policy, key: string, state: KeyNumbers): void {
     for (const listener of this.#listeners) listener.record(policy, key, state);
+  }
+
+  #changeSubscriptions(listener: CountListener, change: number): void {
+    const count = (this.#subscriptions.get(listener) ?? 0) + change;
+    if (count > 0) this.#subscriptions.set(listener, count);
+    else this.#subscriptions.delete(listener);
+
+    this.#listeners = [...this.#subscriptions.keys()];
   }
 }

@@ -45,7 +45,7 @@ export function wrapStore(protocol: AnyStore, options: object = {}): Store {
 }
 
 /** Returns options as JSON, sorted by name. An object or a function among them appears only by its type. */
-function describeOptions(options: object): string {
+export function describeOptions(options: object): string {
   const sorted = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1));
   return JSON.stringify(Object.fromEntries(sorted), (key, value) => {
     const isRoot = key === "";

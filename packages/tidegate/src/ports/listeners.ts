@@ -1,6 +1,12 @@
 import type { InternalTelemetry, Warning } from "./telemetry.ts";
 
 /**
+ * An application may create a limiter with new hooks for each request, and never close it. Those beyond this number get
+ * no events from the store, and so are not kept in memory.
+ */
+const MAX_TELEMETRIES = 100;
+
+/**
  * The telemetries to which a store reports its events. Several limiters may use one store, and may also share one
  * telemetry, which must still get each event only once. So each telemetry has a reference count.
  */
@@ -10,7 +16,10 @@ export class Listeners {
   readonly #users = new Map<InternalTelemetry, number>();
 
   add(telemetry: InternalTelemetry | undefined): void {
-    if (telemetry !== undefined) this.#changeUsers(telemetry, 1);
+    if (telemetry === undefined) return;
+
+    const hasRoom = this.#users.size < MAX_TELEMETRIES || this.#users.has(telemetry);
+    if (hasRoom) this.#changeUsers(telemetry, 1);
   }
 
   /** Removes a user of `telemetry`, and the telemetry with its last user. */

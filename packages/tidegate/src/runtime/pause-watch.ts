@@ -11,7 +11,7 @@ export interface PauseWatch {
   stop(): void;
 }
 
-/** Calls `onPause` once after each pause. The watch does not keep the process alive. */
+/** Calls `onPause` once after each pause. The watch does not keep the process alive, and ends if it is dropped. */
 export function watchPauses(onPause: () => void): PauseWatch {
   // This uses the wall clock, because the monotonic clock may stand still in a virtual machine that is suspended.
   let checkedAtMs = Date.now();
@@ -22,8 +22,15 @@ export function watchPauses(onPause: () => void): PauseWatch {
     if (gapMs > MAX_GAP_MS) onPause();
   };
 
+  return { check, stop: repeatWhileAlive(new WeakRef(check)) };
+}
+
+/** Returns the function that stops it. This is a function of its own, so that its closures cannot reach the check. */
+function repeatWhileAlive(weakCheck: WeakRef<() => void>): () => void {
   // The global setInterval() may be the fake of a test, or return no object. Bun and Deno have this module too.
   const timers = globalThis.process.getBuiltinModule("timers");
-  const timer = timers.setInterval(check, CHECK_INTERVAL_MS).unref();
-  return { check, stop: () => timers.clearInterval(timer) };
+  const stop = () => timers.clearInterval(timer);
+  const checkOrStop = () => (weakCheck.deref() ?? stop)();
+  const timer = timers.setInterval(checkOrStop, CHECK_INTERVAL_MS).unref();
+  return stop;
 }

@@ -14,19 +14,19 @@ const SUSPENSION_US = MINUTE_US;
 
 /** All instants are in microseconds, unless their name ends in "Ms". */
 export class CallDeadlines {
-  readonly #isWanted: (policy: Policy) => boolean;
+  /** Whether the calls of a policy need a deadline. */
+  isWanted: (policy: Policy) => boolean;
   /** Undefined until the first reply. */
   #lagUs: number | undefined;
   #suspendedAt = Number.NEGATIVE_INFINITY;
 
-  /** @param isWanted whether the calls of a policy need a deadline. */
   constructor(isWanted: (policy: Policy) => boolean) {
-    this.#isWanted = isWanted;
+    this.isWanted = isWanted;
   }
 
   /** Returns the deadline of a call, in milliseconds of Redis' clock; undefined if it gets none. */
   findDeadlineMs(batch: ScriptBatch, askedAt: number): number | undefined {
-    if (!batch.mayBeDropped || !batch.hasPolicy(this.#isWanted)) return undefined;
+    if (!batch.mayBeDropped || !batch.hasPolicy(this.isWanted)) return undefined;
 
     // Our own clock may step back too.
     const isSuspended = Math.abs(askedAt - this.#suspendedAt) < SUSPENSION_US;

@@ -78,6 +78,8 @@ export class Readiness {
       if (!isOutage) prepareAgain();
     };
 
+    // If the store has been without a limiter for a while, nobody has watched its connection. That is like a pause.
+    this.#pauses?.check();
     this.#pauses = watchPauses?.(prepareAgain);
     this.#stopWatchingClient = commands.watch?.({ lost, onWarning });
   }

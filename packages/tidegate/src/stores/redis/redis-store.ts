@@ -128,7 +128,9 @@ export class RedisStore implements RemoteStore {
   }
 
   dropLateCalls(isWanted: (policy: Policy) => boolean): void {
-    this.#calls.deadlines = new CallDeadlines(isWanted);
+    // Each new limiter calls this, and must not discard what is known about Redis' clock.
+    this.#calls.deadlines ??= new CallDeadlines(isWanted);
+    this.#calls.deadlines.isWanted = isWanted;
   }
 
   check(part: Part): Thenable<Decision> {

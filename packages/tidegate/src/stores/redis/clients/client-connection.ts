@@ -31,7 +31,7 @@ export function followConnection(
   findWarnings: () => Warning[],
 ): Pick<RedisCommands, "whenReady" | "watch"> {
   const isReady = () => client.status === "ready" || client.isReady === true;
-  const watchers = new Set<ConnectionEvents>();
+  const watchers = new Watchers();
   let wasReady = isReady();
   /** Settles with the client's present attempt to connect. It exists only once a store has asked for it. */
   let attempt: Resolvers<void> | undefined;
@@ -52,7 +52,7 @@ export function followConnection(
   function reportLoss(delayMs: unknown): void {
     const reconnectsSoon = typeof delayMs !== "number" || delayMs <= MAX_RECONNECT_DELAY_MS;
     if (!reconnectsSoon) return;
-    for (const { lost } of watchers) lost();
+    for (const { lost } of watchers.list()) lost();
   }
 
   function failAttempt(): void {
@@ -86,9 +86,32 @@ export function followConnection(
       await Promise.race([pingUntilReady(ping, connected), connected]);
     },
     watch(events) {
-      watchers.add(events);
+      const stop = watchers.add(events);
       for (const warning of findWarnings()) events.onWarning(warning);
-      return () => watchers.delete(events);
+      return stop;
     },
   };
+}
+
+/** The stores that watch a client. The client does not keep them alive, because their limiters may never be closed. */
+class Watchers {
+  readonly #all = new Set<WeakRef<ConnectionEvents>>();
+  readonly #cleanUp = new FinalizationRegistry<WeakRef<ConnectionEvents>>((watcher) =>
+    this.#all.delete(watcher),
+  );
+
+  /** Returns the function that removes the watcher. The watcher stays only as long as the caller keeps that. */
+  add(events: ConnectionEvents): () => void {
+    const watcher = new WeakRef(events);
+    this.#all.add(watcher);
+    this.#cleanUp.register(events, watcher, events);
+    return () => {
+      this.#all.delete(watcher);
+      this.#cleanUp.unregister(events);
+    };
+  }
+
+  list(): ConnectionEvents[] {
+    return [...this.#all].flatMap((watcher) => watcher.deref() ?? []);
+  }
 }
