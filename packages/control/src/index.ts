@@ -11,6 +11,7 @@ export {
   inOrder,
   isKnown,
   MAX_SLOTS,
+  newestFirst,
   parseChange,
   sizeOf,
   toJson,

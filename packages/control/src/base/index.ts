@@ -14,5 +14,6 @@ export {
   type Steps,
   type TickTimers,
 } from "./slices.ts";
+export { SortedSet } from "./sorted-set.ts";
 export { backgroundTimers, nextTick, sleep, systemTimers, type Timers, within } from "./timers.ts";
 export { withoutOverlap } from "./without-overlap.ts";

@@ -3,10 +3,11 @@
 // in Redis, in a file or on a peer, can restore every other. Times are in ISO 8601, and are compared as strings.
 // The time "" means never.
 
-import { LargeMap } from "tidegate/internal/platform";
+import { getOrCreate, LargeMap } from "tidegate/internal/platform";
 import { toIso, toMs } from "../base/dates.ts";
 import { drawBytes } from "../base/random.ts";
 import type { Steps } from "../base/slices.ts";
+import { SortedSet } from "../base/sorted-set.ts";
 import type { Timers } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogHead, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
 import {
@@ -15,6 +16,7 @@ import {
   endOf,
   hashKeyOf,
   isSlot,
+  newestFirst,
   sizeOf,
   toJson,
   weightOf,
@@ -49,6 +51,7 @@ export class ChangeLog {
   #digest = 0;
   #bytes = 0;
   readonly #byId = new LargeMap<Change>();
+  readonly #byPolicy = new Map<string, SortedSet<Change>>();
   readonly #latest = new LatestChanges();
   /** By id: when a change was replaced by an author who had seen it. */
   readonly #replacedAt = new Map<string, string>();
@@ -63,6 +66,11 @@ export class ChangeLog {
   /** In the order of their arrival. */
   get changes(): readonly Change[] {
     return this.#changes;
+  }
+
+  /** The changes of each policy, newest first. */
+  get byPolicy(): ReadonlyMap<string, Omit<SortedSet<Change>, "add" | "delete">> {
+    return this.#byPolicy;
   }
 
   /** A checksum that ignores the order: the sum of a hash of each change, which is called its weight. */
@@ -137,6 +145,7 @@ export class ChangeLog {
     hashKeyOf(change, this.#hashers?.get(change.policy));
     this.#changes.push(change);
     this.#byId.set(change.id, change);
+    getOrCreate(this.#byPolicy, change.policy, () => new SortedSet(newestFirst)).add(change);
     if (replaces !== undefined) this.#replace(replaces, at);
     this.#offer(change);
     if (isSlot(change.slot)) this.#maxSlot = Math.max(this.#maxSlot, change.slot);
@@ -237,6 +246,10 @@ export class ChangeLog {
     this.#byId.delete(change.id);
     if (change.replaces !== undefined) this.#replacedAt.delete(change.replaces);
     this.#latest.delete(change);
+
+    const ofPolicy = this.#byPolicy.get(change.policy);
+    ofPolicy?.delete(change);
+    if (ofPolicy?.size === 0) this.#byPolicy.delete(change.policy);
   }
 }
 

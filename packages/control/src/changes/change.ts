@@ -112,6 +112,10 @@ export function inOrder(a: Change, b: Change): number {
   return a.revision - b.revision || (a.id < b.id ? -1 : 1);
 }
 
+export function newestFirst(a: Change, b: Change): number {
+  return a.id === b.id ? 0 : inOrder(b, a);
+}
+
 /** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
 export function endOf({ kind, isSet, after }: Change): number {
   if (!isSet) return 0;

@@ -1,8 +1,7 @@
 // The routes under /admin/v1/changes that list the log of changes, and undo one.
 
 import { requestError } from "tidegate/internal/options";
-import type { Change } from "tidegate-control";
-import { inSlices, toMs } from "tidegate-control/base";
+import { inSlices } from "tidegate-control/base";
 import { readQuery } from "../../net/http/read-json.ts";
 import { showChangeInWords } from "../../node/changes/change-states.ts";
 import { findChange } from "../../node/changes/past-changes.ts";
@@ -32,9 +31,8 @@ export async function listChanges(call: AdminCall): Promise<ChangeList> {
     throw requestError("after", "the id of a change", afterId);
   }
 
-  const isShown = ({ policy, at }: Change) =>
-    call.caller.may("read", policy) && toMs(at) >= fromMs && toMs(at) < endMs;
-  const page = await inSlices(pageOfChanges(log, isShown, { search, after, limit }), timers);
+  const filter = { mayRead: (policy: string) => call.caller.may("read", policy), fromMs, endMs };
+  const page = await inSlices(pageOfChanges(log, filter, { search, after, limit }), timers);
   return {
     revision,
     total: page.total,

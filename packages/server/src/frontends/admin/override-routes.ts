@@ -8,7 +8,7 @@ import { inSlices, mapSteps } from "tidegate-control/base";
 import type { InferOutput } from "valibot";
 import { readQuery } from "../../net/http/read-json.ts";
 import { chooseSlot } from "../../node/changes/slots.ts";
-import { overridesAt, pageOfOverrides } from "../../node/reports/pages.ts";
+import { overridesAt, pageOfOverrides, searchOverrides } from "../../node/reports/pages.ts";
 import { showOverride } from "../../node/reports/policy-list.ts";
 import type { BatchResult, ChangeEntry, OverridePage } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, requirePermission, sharedNowMs } from "./admin-call.ts";
@@ -41,25 +41,33 @@ function exportOverrides(call: AdminCall): Promise<Buffer> {
 async function findOverrides(
   call: AdminCall,
   policy: LivePolicy,
-  { search = "", key, after, limit = DEFAULT_PAGE_SIZE }: Selection,
+  selection: Selection,
 ): Promise<OverridePage> {
   const { control, timers } = call.node;
   const { revision } = control.policies;
 
   // A policy may have 100,000 overrides, so the work is done in slices that let checks run in between.
-  const candidates =
-    key === undefined
-      ? overridesAt(policy, sharedNowMs(call))
-      : [policy.overrides.get(hashKey(call, key))].filter((override) => override !== undefined);
-  const { items, total, hasMore } = await inSlices(
-    pageOfOverrides(candidates, { search, hashedSearch: hashKey(call, search), after, limit }),
-    timers,
-  );
+  const { items, total, hasMore } = await inSlices(selectPage(call, policy, selection), timers);
   const overrides = await inSlices(
     mapSteps(items, (override) => showOverride(control.policies, policy.name, override)),
     timers,
   );
   return { revision, total, next: hasMore ? items.at(-1)?.key : undefined, overrides };
+}
+
+function selectPage(
+  call: AdminCall,
+  policy: LivePolicy,
+  { search = "", key, after, limit = DEFAULT_PAGE_SIZE }: Selection,
+) {
+  const nowMs = sharedNowMs(call);
+  if (search === "" && key === undefined) return pageOfOverrides(policy, nowMs, { after, limit });
+
+  const candidates =
+    key === undefined
+      ? overridesAt(policy, nowMs)
+      : [policy.overrides.get(hashKey(call, key))].filter((override) => override !== undefined);
+  return searchOverrides(candidates, { search, hashedSearch: hashKey(call, search), after, limit });
 }
 
 export function setOverride(

@@ -59,6 +59,8 @@ export class OverrideTable {
   hasSoftLimit = false;
   /** A hook, which only the service adds. */
   declare alias?: KeyAlias | undefined;
+  /** Another such hook. It gets the first entries of a key's old and new chain, after each change. */
+  declare onReplace?: (old: TableEntry | undefined, next: TableEntry | undefined) => void;
 
   /** The first entry of each chain in force, by the canonical notation of its key or pattern. */
   readonly #chains = new LargeMap<TableEntry>();
@@ -321,6 +323,7 @@ export class OverrideTable {
         this.hasSoftLimit = true;
     }
     this.size = this.#chains.size;
+    this.onReplace?.(old, first);
   }
 }
 
