@@ -3,17 +3,19 @@
 //
 // For example, eight attempts arrive at once under a limit of 5. Five reserve a unit and are verified, and three wait
 // in schedule(). A right password returns its unit, so the next attempt starts. After five wrong ones, the three are
-// locked out. Only the public calls of a limiter are used, so a client of the service works too.
+// locked out. That needs only the public calls of a limiter, so a client of the service works too.
 
 import { type Decision, isCounted } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { Limiter, Reservation } from "../limiter.ts";
 import { invalid } from "../options/problem.ts";
+import { knownLockoutsOf } from "./known-lockouts.ts";
 import { type LoginAttempt, type LoginRequests, readAttempt } from "./login-attempt.ts";
 import { continuePlainKeys } from "./plain-keys.ts";
 
 /** If the store fails while a right password is verified, the attempt can still be given back for this long. */
 const ATTEMPT_TTL = "15m";
+const DEFAULT_MAX_WAIT = "5s";
 
 /** Result of attemptLogin(). Let the user in only if its `outcome` is "right". */
 export type LoginResult =
@@ -50,9 +52,17 @@ export type LoginResult =
  */
 export async function attemptLogin(attempt: LoginAttempt): Promise<LoginResult> {
   const candidates = readAttempt(attempt);
+  const { limiter, maxWait = DEFAULT_MAX_WAIT } = attempt;
+
+  const lockouts = knownLockoutsOf(limiter);
+  const denial = lockouts?.has(candidates) ? await lockouts.deny(candidates, maxWait) : undefined;
+  if (denial !== undefined) return describeDenial(limiter, candidates.hashed, denial);
+
   // The plain keys are read while the hashed ones are reserved, so that a slow store is not waited for twice.
-  const chosen = continuePlainKeys(attempt.limiter, candidates);
-  return attemptUnder(attempt, candidates.hashed, chosen);
+  const chosen = continuePlainKeys(limiter, candidates);
+  const result = await attemptUnder(attempt, candidates.hashed, chosen);
+  if (result.outcome === "locked") lockouts?.add(candidates);
+  return result;
 }
 
 /** @param chosen the keys that count. If they turn out not to be `requests`, the attempt starts again under them. */
@@ -61,7 +71,7 @@ async function attemptUnder(
   requests: LoginRequests,
   chosen: Promise<LoginRequests>,
 ): Promise<LoginResult> {
-  const { limiter, maxWait = "5s" } = attempt;
+  const { limiter, maxWait = DEFAULT_MAX_WAIT } = attempt;
 
   let hasTurn = false;
   const work = async (reservation: Reservation) => {

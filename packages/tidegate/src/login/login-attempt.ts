@@ -40,16 +40,19 @@ export type LoginRequests = readonly [
   account: LoginRequest,
 ];
 
+/** The requests with the hash of the account's name, and those with the name itself; see plain-keys.ts. */
+export interface LoginCandidates {
+  readonly hashed: LoginRequests;
+  readonly plain: LoginRequests;
+}
+
 const OPTIONS = ["limiter", "account", "ip", "verify", "unlocks", "prefix", "maxWait"];
 
 /** The form in which clientIp() returns an IPv6 client: "2001:db8:1:2::/64". */
 const IPV6_NETWORK = /^[\da-f:]+\/\d{1,3}$/;
 
 /** Validates an attempt, and returns its request for each policy: with the account's hash, and with its name. */
-export function readAttempt(attempt: LoginAttempt): {
-  hashed: LoginRequests;
-  plain: LoginRequests;
-} {
+export function readAttempt(attempt: LoginAttempt): LoginCandidates {
   validateOptions("attemptLogin", attempt, OPTIONS);
   validatePort("limiter", attempt.limiter, "schedule");
   if (typeof attempt.verify !== "function") {

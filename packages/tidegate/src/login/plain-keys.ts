@@ -2,21 +2,24 @@
 // a block or an override. So an upgrade ends no lockout, and old and new processes share the counts that the old began.
 
 import type { KeyStatus } from "../decisions/results.ts";
-import type { Limiter } from "../limiter.ts";
+import type { RecentPeeks } from "../ports/recent-peeks.ts";
 import { HASH_LENGTH } from "./account-name.ts";
-import type { LoginRequest, LoginRequests } from "./login-attempt.ts";
+import type { LoginCandidates, LoginRequest, LoginRequests } from "./login-attempt.ts";
+
+/** A limiter, or its cache of recent peeks. */
+type Reader = Pick<RecentPeeks, "peek">;
 
 /**
  * Returns the requests to count, which are `hashed` itself if no plain key is in use. It only reads, so it stores no
  * name that is not stored already. It never rejects.
  */
 export async function continuePlainKeys(
-  limiter: Limiter,
-  { hashed, plain }: { hashed: LoginRequests; plain: LoginRequests },
+  reader: Reader,
+  { hashed, plain }: LoginCandidates,
 ): Promise<LoginRequests> {
   async function choose(index: 0 | 2): Promise<LoginRequest> {
     // A missing policy or a failed store is reported by the attempt itself.
-    const isInUse = await isPlainKeyInUse(limiter, plain[index], hashed[index]).catch(() => false);
+    const isInUse = await isPlainKeyInUse(reader, plain[index], hashed[index]).catch(() => false);
     return isInUse ? plain[index] : hashed[index];
   }
 
@@ -24,12 +27,12 @@ export async function continuePlainKeys(
   return pair === hashed[0] && account === hashed[2] ? hashed : [pair, hashed[1], account];
 }
 
-async function isPlainKeyInUse(limiter: Limiter, plain: LoginRequest, hashed: LoginRequest) {
-  const status = await limiter.peek({ ...plain, cost: 0 });
+async function isPlainKeyInUse(reader: Reader, plain: LoginRequest, hashed: LoginRequest) {
+  const status = await reader.peek({ ...plain, cost: 0 });
   const hasCount = status.limits.some(({ remaining, limit }) => remaining < limit);
   if (!hasCount && !isBlocked(status) && status.override === undefined) return false;
 
-  const ofHash = await limiter.peek({ ...hashed, cost: 0 });
+  const ofHash = await reader.peek({ ...hashed, cost: 0 });
   if (isBlocked(status)) return !isBlocked(ofHash);
 
   // A pattern such as "203.0.113.9 *" matches both keys. If the plain key has another override, that is more specific.

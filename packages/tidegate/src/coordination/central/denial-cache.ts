@@ -62,6 +62,16 @@ export class DenialCache {
     return this.#denials.size;
   }
 
+  accepts(policy: Policy): boolean {
+    return this.#isEnabled && isCacheable(policy);
+  }
+
+  /** For an answer that is cached elsewhere: whether it is fresh, and this node has not changed its key since. */
+  mayRepeat({ policy, key }: Part, askedAt: number, now: number): boolean {
+    const isFresh = now >= askedAt && now < askedAt + FRESH_US;
+    return isFresh && !this.#recentChanges.hasChangedSince(policy, key, askedAt);
+  }
+
   /** Returns the cached denial of a cost, with its times reduced by its age. The arguments are positional for speed. */
   find(
     policy: Policy,
@@ -81,7 +91,7 @@ export class DenialCache {
 
   /** Caches a decision if it is a denial, and if the key has not changed since the store was asked. */
   add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
-    if (decision.allowed || !isCacheable(policy) || !this.#isEnabled) return;
+    if (decision.allowed || !this.accepts(policy)) return;
     if (this.#recentChanges.hasChangedSince(policy, key, askedAt)) return;
 
     // A key that was cut out of a longer string would keep all of that string in memory.
