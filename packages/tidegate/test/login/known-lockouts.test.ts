@@ -117,7 +117,8 @@ for (const start of [startRedis, startRedisCluster]) {
       test(`an unlock on this node holds at once: ${way}`, async (context) => {
         const { limiter, pair, guess } = await lockOut(context);
         const limits = [slidingLog({ limit: 9, window: "1h" })];
-        if (way === "reset" || way === "refund") await limiter[way](pair);
+        if (way === "reset") await limiter.reset(pair);
+        if (way === "refund") await limiter.refund(pair);
         if (way === "unlimited") limiter.setOverride(pair.policy, pair.key, { unlimited: true });
         if (way === "limits") limiter.setOverride(pair.policy, pair.key, { limits });
 

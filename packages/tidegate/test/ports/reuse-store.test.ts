@@ -28,7 +28,7 @@ async function connect(context: TestContext) {
   return client;
 }
 
-async function handleRequest(options: Omit<LimiterOptions, "policies">) {
+async function handleRequest(options: Pick<LimiterOptions, "store" | "telemetry">) {
   const limiter = createLimiter({ policies, ...options });
   assert.equal((await limiter.check({ policy: "api", key: "ann" })).source, "store");
   return limiter;
