@@ -18,6 +18,10 @@ function openNode(store: TestStore) {
   const check = store.check.bind(store);
   store.check = (part) =>
     state.isDown ? Promise.reject(new TidegateError("STORE_UNAVAILABLE", "down")) : check(part);
+  // Later tests on the same client get the same store.
+  onTestFinished(() => {
+    store.check = check;
+  });
 
   const clock = { now: () => 1_000 * Date.now() + state.skippedUs };
   const limiter = createLimiter({ store: wrapStore(store), policies, clock });
