@@ -1,6 +1,5 @@
 // The file of `tidegate policy set --file`: one policy, as it is written in tidegate.yaml.
 
-import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
@@ -15,8 +14,10 @@ import {
   whyUnreadable,
 } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
+import { readFileUpTo } from "../../config/read-file.ts";
 import type { Context } from "../context.ts";
 
+export const MAX_POLICY_BYTES = 2 ** 20;
 const YAML_OPTIONS = { requiredContent: "`limits`", maxValues: 500_000 };
 
 /** The option --limit may supply the limits. The service checks the policy as a whole. */
@@ -37,7 +38,7 @@ export function readPolicyFile(name: string, context: Context): Partial<PolicyOp
 
 function readBytes(name: string, { directory }: Context): Buffer {
   try {
-    return readFileSync(resolve(directory, name));
+    return readFileUpTo(MAX_POLICY_BYTES, resolve(directory, name));
   } catch (error) {
     throw new Error(`the file ${show(name)} cannot be read: ${whyUnreadable(error)}`);
   }

@@ -6,6 +6,7 @@ import { HAS_PLACEHOLDER, hasPlaceholder, show } from "tidegate/internal/options
 import { whyUnreadable } from "tidegate-schema";
 import { decodeText, HAS_INVALID_BYTES, hasInvalidBytes } from "tidegate-schema/text";
 import type { Loading } from "../../config/loading.ts";
+import { requireCredentialSize } from "../../config/read-file.ts";
 
 /** @throws if the file cannot be read as text. */
 export function readPassword(path: string): string {
@@ -24,6 +25,7 @@ export function checkPasswordFile(file: string, loading: Loading): string {
       got: `${show(path)}: ${reason}`,
     });
   try {
+    requireCredentialSize(path);
     const password = readPassword(path);
     if (password === "") report("it is empty");
     if (hasPlaceholder(password)) report(`it ${HAS_PLACEHOLDER}`);

@@ -2,20 +2,71 @@
 // different effects, so equal overrides share one. Effects are reference-counted, and dropped with their last override.
 
 import type { FieldName } from "../../options/problem.ts";
+import type { LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideLimits } from "./compile-override.ts";
+import { type CompiledSlot, compiledEffects } from "./compiled-effects.ts";
 import { effectText } from "./overrides.ts";
-
-export interface SharedEffect extends OverrideLimits {
-  /** Equal for overrides with the same plan and limits. */
-  readonly text: string;
-  /** The number of overrides that have it. Only OverrideEffects writes it. */
-  users: number;
-}
 
 /** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
 export type CompileOverride = (field: FieldName, override: OverrideOptions) => OverrideLimits;
+
+/** After allowEviction(), it may lose its compiled form at any time, and then compiles it again. */
+export class SharedEffect {
+  /** Equal for overrides with the same plan and limits. */
+  readonly text: string;
+  /** The number of overrides that have it. Only OverrideEffects writes it. */
+  users = 0;
+  readonly #slot: CompiledSlot;
+  #isEvictable = false;
+  readonly #field: FieldName;
+  readonly #override: OverrideOptions;
+  readonly #compile: CompileOverride;
+
+  /** @throws TidegateError INVALID_OPTION */
+  constructor(text: string, field: FieldName, override: OverrideOptions, compile: CompileOverride) {
+    this.text = text;
+    this.#field = field;
+    this.#override = override;
+    this.#compile = compile;
+    this.#slot = { compiled: compile(field, override) };
+  }
+
+  get limits(): LimitSet {
+    return this.#get().limits;
+  }
+
+  get replaced(): OverrideLimits["replaced"] {
+    return this.#get().replaced;
+  }
+
+  get pin(): OverrideLimits["pin"] {
+    return this.#get().pin;
+  }
+
+  limitsFor(chosen: LimitSet): LimitSet {
+    return this.#get().limitsFor(chosen);
+  }
+
+  allowEviction(): void {
+    // Without limits, an effect only points to its plan.
+    if (this.#isEvictable || this.#override.limits === undefined) return;
+    this.#isEvictable = true;
+    compiledEffects?.add(this.#slot);
+  }
+
+  #get(): OverrideLimits {
+    return this.#slot.compiled ?? this.#compileAgain();
+  }
+
+  #compileAgain(): OverrideLimits {
+    const compiled = this.#compile(this.#field, this.#override);
+    this.#slot.compiled = compiled;
+    compiledEffects?.add(this.#slot);
+    return compiled;
+  }
+}
 
 /** Maximum number of effects in the cache of recent ones. */
 const MAX_RECENT = 32;
@@ -39,13 +90,13 @@ export class OverrideEffects {
     this.#compile = compile;
   }
 
-  /** Returns the effect of an override. Call hold() if the override is stored. */
+  /** Returns the effect of an override, which must not change later. Call hold() if the override is stored. */
   getOrCompile(field: FieldName, override: OverrideOptions): SharedEffect {
     const text = effectText(override);
     const known = this.#inUse.get(text) ?? this.#recent.get(text);
     if (known !== undefined) return known;
 
-    const effect = { ...this.#compile(field, override), text, users: 0 };
+    const effect = new SharedEffect(text, field, override, this.#compile);
     if (this.#recent.size >= MAX_RECENT) this.#recent.clear();
     this.#recent.set(text, effect);
     return effect;
@@ -58,6 +109,10 @@ export class OverrideEffects {
     for (const policy of effect.limits.policies) {
       this.units.set(policy.suffix, policy);
     }
+
+    // A file is validated with a throwaway policy for each override. The cache would keep all of them alive, because
+    // a WeakRef holds its target until the running code has ended.
+    if (this.#inUse.size > 1) effect.allowEviction();
   }
 
   release(effect: SharedEffect): void {
