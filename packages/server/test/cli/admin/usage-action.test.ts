@@ -176,6 +176,9 @@ test("a file has a key on each line, or a column of keys", async (t) => {
   }
 
   const wrongFiles: [string | Buffer, RegExp][] = [
+    ["ada,pro\nkey,plan\nbob,pro", /line 1: "ada,pro" is above the header/],
+    ["ada,\nkey,plan\nbob,pro", /line 1: "ada," is above the header/],
+    ["ada\nNULL", /line 2: key NULL stands for a missing value/],
     ["", /keys.csv has no keys/],
     ["id,plan\nada,pro", /keys.csv, line 1: .* name a column "key"/],
     ["key,plan\nada,pro\n,pro", /line 3: the row has no key/],
@@ -274,4 +277,10 @@ test("a dashboard prints no zeros for counts in an application's memory", {
     (await runUsage(node.service, "own", "ada")).stderr,
     /in the memory of the application/,
   );
+});
+
+test("a key with an invisible end gets a warning with its line", async (t) => {
+  const { service } = await startInJanuary(t);
+  const { stderr } = await runUsage(service, "api", "ada\nbob\u200b");
+  assert.match(stderr, /^warning: keys.csv:2: key .* U\+200B/m);
 });
