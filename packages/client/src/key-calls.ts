@@ -10,7 +10,7 @@
 //
 // (*) This is the handler `local`. It applies only if the policy's `onStoreFailure` is "local"; others reject.
 
-import type { Clock, KeyRequest, Limiter, Usage, Warning } from "tidegate";
+import type { Clock, KeyRequest, KeyUsage, Limiter, Warning } from "tidegate";
 import {
   createReadAll,
   EXACT_KEY_WARNING,
@@ -90,7 +90,7 @@ function createUsage(remote: Remote): Limiter["usage"] {
   /** Validates a request at once, and returns its read for later. */
   function prepareRead(request: KeyRequest) {
     const body = keyBody(request);
-    const read = () => remote.call({ method: "usage", body }) as Promise<Usage>;
+    const read = () => remote.call({ method: "usage", body }) as Promise<KeyUsage>;
     // In an edge runtime, no request may wait for the calls of another.
     return IS_PROCESS ? () => semaphore.read(read) : read;
   }

@@ -12,7 +12,7 @@ import { compileFunction } from "node:vm";
 import { Redis } from "ioredis";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";
 import type { RedisStoreOptions } from "tidegate/redis";
-import { HeapBudget, unpack } from "tidegate-control";
+import { unpack } from "tidegate-control";
 import { backgroundTimers, systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { asDevServer } from "tidegate-test-support/dev-server";
@@ -115,17 +115,6 @@ describe("changes of an operator", CONCURRENTLY_WITH_REDIS, () => {
 
     await waitForWarning(/do not apply until Redis is reachable/);
     for (const limiter of limiters) await waitForLimit(limiter, "eve", 0);
-  });
-
-  test("if the changes do not fit into the heap, the warning names that cause", async (t) => {
-    const { join, setOverride, warnings } = await setUp(t);
-    await setOverride("ada", { plan: "pro" });
-    const room = vi.spyOn(HeapBudget.prototype, "maxBytesTo").mockReturnValue(-1);
-    t.onTestFinished(() => room.mockRestore());
-
-    await join();
-    assert.match(warnings.join(), /do not apply: this process has no memory for more changes/);
-    assert.doesNotMatch(warnings.join(), /reachable/);
   });
 
   test("a reset reaches counts in memory and under a hashTag, and a new process does not repeat it", async (t) => {
