@@ -50,7 +50,7 @@ function toLayer(scope: OverrideScope, change: Change): OverrideLayer | undefine
   if (override === undefined) return undefined;
 
   return {
-    override: freezeOverride(override),
+    override,
     change,
     yieldsToBlock,
     outranks: reachOf(change, file),
@@ -71,7 +71,7 @@ function acceptOrReport(
   isOverruled: boolean,
 ): OverrideOptions | undefined {
   const { policy, problems } = scope;
-  const override = policy.adaptOverride(overrideSetBy(change), change);
+  const override = freezeOverride(policy.adaptOverride(overrideSetBy(change), change));
 
   // A reload may remove the plan of 100,000 keys, and an error for each would delay all changes for seconds. So once
   // the list of problems is full, such a change is rejected without an error.

@@ -74,11 +74,11 @@ export function readEntry(
 
 /** The caller may change its object later. A deeply frozen one needs no copy, which matters with 100,000. */
 function frozenCopy(override: OverrideOptions): OverrideOptions {
-  const parts = [override, override.limits, ...(override.limits ?? [])];
-  if (parts.every(Object.isFrozen)) return override;
-
-  const limits = override.limits?.map((limit) => ({ ...limit }));
-  return Object.freeze(limits === undefined ? { ...override } : { ...override, limits });
+  const { limits } = override;
+  if (limits !== undefined && !(Object.isFrozen(limits) && limits.every(Object.isFrozen))) {
+    return Object.freeze({ ...override, limits: limits.map((limit) => ({ ...limit })) });
+  }
+  return Object.isFrozen(override) ? override : Object.freeze({ ...override });
 }
 
 /** Returns an entry and its successors. */
