@@ -63,7 +63,9 @@ export function createBuiltInStore(
   options: KeyValueStoreOptions,
 ): Store {
   const kind = { name: database.name, builtIn: database };
-  return reuseStore(database.client, options, () => createDatabaseStore(database, options, kind));
+  return reuseStore(database.client, { ...options, client: database.client }, () =>
+    createDatabaseStore(database, options, kind),
+  );
 }
 
 /**

@@ -6,7 +6,7 @@ import type { KeyStatus } from "../decisions/results.ts";
 import type { Limiter } from "../limiter.ts";
 import { setNewest } from "../platform/collections.ts";
 import { IS_WORKER } from "../platform/node-module.ts";
-import { ownCopy } from "../policy/counted-key.ts";
+import { sha256 } from "../platform/sha256.ts";
 import { isSamePolicy, type Policy } from "../policy/policy.ts";
 import type { Clock } from "../ports/clock.ts";
 import { nameOfPart } from "../ports/parts.ts";
@@ -22,7 +22,7 @@ interface CachedPeek {
   readonly policy: Policy;
   /** In microseconds. */
   readonly askedAt: number;
-  /** It may still be in flight, so that a burst shares one call. */
+  /** It may still be in flight, so that a burst shares one call. It lacks its key. */
   readonly status: Promise<KeyStatus>;
 }
 
@@ -47,7 +47,8 @@ export class PeekCache implements RecentPeeks {
     const part = this.#findCachedPart(request);
     if (part === undefined) return this.#limiter.peek(request);
 
-    const name = `${part.cost} ${nameOfPart(part)}`;
+    // A key may be an account's name, or a password typed in its place, so the cache has only its hash.
+    const name = sha256(`${part.cost} ${nameOfPart(part)}`);
     const cached = this.#peeks.get(name);
     const isValid =
       cached !== undefined &&
@@ -56,7 +57,11 @@ export class PeekCache implements RecentPeeks {
     if (!isValid) return this.#ask(name, part, request);
 
     const status = await cached.status;
-    return repeatStatus(status, Math.floor((this.#clock.now() - cached.askedAt) / 1_000));
+    const ageMs = Math.floor((this.#clock.now() - cached.askedAt) / 1_000);
+    const hasDenialEnded =
+      !status.allowed && ageMs >= (status.retryAfterMs ?? Number.POSITIVE_INFINITY);
+    if (hasDenialEnded) return this.#ask(name, part, request);
+    return repeatStatus({ ...status, key: part.key }, ageMs);
   }
 
   reportDenial(denial: Decision): void {
@@ -72,13 +77,13 @@ export class PeekCache implements RecentPeeks {
 
   async #ask(name: string, { policy }: CallPart, request: PeekRequest): Promise<KeyStatus> {
     const askedAt = this.#clock.now();
-    // A key that was cut out of a longer string would keep all of that string in memory.
-    const status = this.#limiter.peek({ ...request, key: ownCopy(request.key) });
+    const status = this.#limiter.peek(request);
     // In a Cloudflare Worker, no request may wait for the call of another.
     if (IS_WORKER) await status;
-    setNewest(this.#peeks, ownCopy(name), { policy, askedAt, status }, MAX_PEEKS);
+    const withoutKey = status.then((answer) => ({ ...answer, key: "" }));
+    setNewest(this.#peeks, name, { policy, askedAt, status: withoutKey }, MAX_PEEKS);
 
-    const answer = await status.catch(() => undefined);
+    const answer = await withoutKey.catch(() => undefined);
     if (answer?.source !== "store") this.#peeks.delete(name);
     return status;
   }

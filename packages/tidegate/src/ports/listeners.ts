@@ -1,8 +1,8 @@
 import type { InternalTelemetry, Warning } from "./telemetry.ts";
 
 /**
- * An application may create a limiter with new hooks for each request, and never close it. Those beyond this number get
- * no events from the store, and so are not kept in memory.
+ * An application may create a limiter with new hooks for each request, and never close it. Beyond this number, each
+ * takes the place of the one before it. So the first limiters and the newest get the store's events.
  */
 const MAX_TELEMETRIES = 100;
 
@@ -19,7 +19,8 @@ export class Listeners {
     if (telemetry === undefined) return;
 
     const hasRoom = this.#users.size < MAX_TELEMETRIES || this.#users.has(telemetry);
-    if (hasRoom) this.#changeUsers(telemetry, 1);
+    if (!hasRoom) this.#users.delete(this.all.at(-1)!);
+    this.#changeUsers(telemetry, 1);
   }
 
   /** Removes a user of `telemetry`, and the telemetry with its last user. */

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { createLimiter, type Decision, manualClock, slidingLog } from "tidegate";
 import { attemptLogin, type LoginAttempt, loginPolicies } from "tidegate/login";
 import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { suiteScope } from "tidegate-test-support/suite-scope";
 import { beforeAll, describe, type TestContext, test, vi } from "vitest";
@@ -66,6 +67,18 @@ for (const start of [startRedis, startRedisCluster]) {
       await lockout();
       return { limiter, other, clock, decisions, pair, account, guess, lockout, lockAccount };
     }
+
+    test("a cached lock of the account ends on time", async (context) => {
+      const { limiter, other, clock, account, lockout } = await lockOut(context);
+      await eventually(async () => {
+        await limiter.block(account, "500ms");
+        assert.equal((await lockout()).wholeAccount, true);
+      });
+
+      await eventually(async () => assert.ok((await other.peek(account)).allowed));
+      clock.advanceMs(500);
+      assert.equal((await lockout()).wholeAccount, false);
+    });
 
     test("a flood sends nothing, is reported, and sees its wait fall", async (context) => {
       const { guess, lockout, decisions, clock } = await lockOut(context);
