@@ -67,12 +67,17 @@ export async function awaitPermit<Result extends MaybeProvisional>(
   }
 }
 
+interface SoonOptions extends Pick<ScheduleOptions, "signal">, QueueHints {
+  /** Returns the signal for the later tries, in place of `signal`. Most requests need only one try. */
+  readonly signalForRetry?: () => AbortSignal;
+}
+
 /** Like `schedule` with `retry: false`, but it waits briefly for a permit. */
 export function scheduleSoon(
   limiter: Limiter,
   requests: Requests,
   work: Work<unknown>,
-  { signal, maxQueueMs }: Pick<ScheduleOptions, "signal"> & QueueHints,
+  { signal: firstSignal, signalForRetry, maxQueueMs }: SoonOptions,
 ): Promise<Decision> {
   const schedule: HintedSchedule = limiter.schedule.bind(limiter);
 
@@ -82,6 +87,8 @@ export function scheduleSoon(
       stopWaiting?.();
       return work(reservation, workSignal);
     };
+    const isRetry = stopWaiting !== undefined;
+    const signal = isRetry && signalForRetry ? signalForRetry() : firstSignal;
     return schedule(requests, run, { retry: false, signal }, { ...hints, maxQueueMs });
   });
 }

@@ -32,9 +32,13 @@ export function reserveUntilOver(
 ): Promise<Decision | "gone"> {
   if (exchange.abandoned()) return Promise.resolve("gone");
 
-  // Only a wait in a queue is long enough to be cut short. A signal would cost as much as the rest of the reservation.
-  const disconnect = charges.some(hasQueue) ? watchDisconnect(exchange) : undefined;
-  const signal = disconnect?.signal;
+  // A signal costs as much as the rest of a reservation, so only a request that waits gets one.
+  let disconnect: ReturnType<typeof watchDisconnect> | undefined;
+  const getSignal = () => {
+    disconnect ??= watchDisconnect(exchange);
+    return disconnect.signal;
+  };
+  const wait = charges.some(hasQueue) ? { signal: getSignal() } : { signalForRetry: getSignal };
 
   const decided = new Promise<Decision | "gone">((resolve, reject) => {
     // The limiter keeps a reservation alive only until this callback has finished. So the callback lets the request
@@ -50,11 +54,13 @@ export function reserveUntilOver(
 
     // If the callback never runs, the result is a denial, or the abort by a disconnect.
     const onError = (error: unknown) =>
-      signal?.aborted && error === signal.reason ? resolve("gone") : reject(error);
-    const options = signal ? { signal, maxQueueMs } : { maxQueueMs };
+      disconnect?.signal.aborted && error === disconnect.signal.reason
+        ? resolve("gone")
+        : reject(error);
+    const options = { ...wait, maxQueueMs };
     scheduleSoon(limiter, requestsOf(charges), proceedAndHold, options).then(resolve, onError);
   });
-  return disconnect === undefined ? decided : decided.finally(disconnect.stop);
+  return decided.finally(() => disconnect?.stop());
 }
 
 /** Returns a signal that aborts if the client disconnects before stop(). */
