@@ -31,12 +31,15 @@ const require = createRequire(`${project}/package.json`);
 const loadPacked = (file: string) => require(`./node_modules/tidegate/dist/${file}.js`);
 const client = connect(databaseName, url, require);
 /** memcachedStore() takes no client. */
-const storeOptions = databaseName === "memcached" ? { url } : { client };
+const connection = databaseName === "memcached" ? { url } : { client };
+/** Equal options on one client would give all nodes one store, so each gets another size. */
+let maxValueBytes = 50_000;
 
 async function withTidegate(): Promise<Check> {
   const { createLimiter, fixedWindow }: typeof import("tidegate") = loadPacked("index");
+  maxValueBytes += 1;
   const limiter = createLimiter({
-    store: loadPacked(databaseName)[`${databaseName}Store`](storeOptions),
+    store: loadPacked(databaseName)[`${databaseName}Store`]({ ...connection, maxValueBytes }),
     policies: patient({ api: { limits: [fixedWindow({ limit: LIMIT, window: "1d" })] } }),
   });
   return async (key) => requireAllowed(await limiter.check({ policy: "api", key }));
