@@ -48,7 +48,15 @@ async function serve(context: TestContext, project: string, store: string) {
   async function stateOf(key: string) {
     const { override, plan, limits } = await admin.explain({ policy: "api", key });
     const { blocked, unlimited, until } = override ?? {};
-    return { key, blocked, unlimited, until, plan, limit: limits[0]?.limit };
+    // Only the new build names the plan below a block.
+    return {
+      key,
+      blocked,
+      unlimited,
+      until,
+      plan: blocked ? undefined : plan,
+      limit: limits[0]?.limit,
+    };
   }
   return { ...admin, service, stateOf };
 }
