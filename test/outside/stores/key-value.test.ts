@@ -84,7 +84,7 @@ mysqlStore({ client: createPromisePool("") });
 mongodbStore({ client: new MongoClient("") });
 dynamodbStore({ client: new DynamoDBClient() });
 dynamodbStore({ client: new DynamoDB() });
-// @ts-expect-error
+// @ts-expect-error The types must reject the client of another database.
 mysqlStore({ client: new MongoClient("") });
 `;
 

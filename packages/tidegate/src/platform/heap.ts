@@ -37,8 +37,9 @@ function readChosenBytes(): number {
 /** The last option wins. Node reads the variable before the command line. */
 function readOption(pattern: RegExp): number {
   const { env, execArgv } = globalThis.process;
-  const option = [...[env.NODE_OPTIONS, ...execArgv].join(" ").matchAll(pattern)].at(-1);
-  return Number(option?.[1] ?? 0);
+  const flags = [env.NODE_OPTIONS, ...execArgv].join(" ");
+  const lastMatch = [...flags.matchAll(pattern)].at(-1);
+  return Number(lastMatch?.[1] ?? 0);
 }
 
 /** Returns the end of an error message: the size of the heap, and how to get one of at least `neededBytes`. */

@@ -128,11 +128,12 @@ export class Pauses {
     if (target) traffic.scopes.record(target, response.headers, verdict.isServed);
     const quotas = traffic.recordResponse(flight, verdict);
 
-    // The three sources from the top of this file. Each gives 0 if it sees no need for a pause. Retry-After takes
-    // precedence over a reset, as the IETF draft says.
     // The secondary limit of GitHub is no sign that a quota is used up, unless the headers say so.
     const countInFlight = () =>
       isSecondaryLimit ? 0 : this.#countInFlight(call, quotas, response);
+
+    // The three sources from the top of this file. Each gives 0 if it sees no need for a pause. Retry-After takes
+    // precedence over a reset, as the IETF draft says.
     const askedMs =
       verdict.waitMs ||
       this.#msUntilRoom(traffic, quotas, verdict, await countInFlight()) ||

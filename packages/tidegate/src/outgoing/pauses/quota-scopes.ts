@@ -71,8 +71,7 @@ export class QuotaScopes {
 
 /** Returns one name for all calls that are certain to share their quota. */
 export function nameRoute(target: CallTarget): string {
-  const { route, topResource } = readTarget(target);
-  return hash(route + topResource);
+  return readTarget(target).routeInResource;
 }
 
 export function readNamedQuota(headers: Headers): NamedQuota | undefined {
@@ -85,9 +84,12 @@ export function readNamedQuota(headers: Headers): NamedQuota | undefined {
 const readTarget = memoize(({ method, url }: CallTarget) => {
   // A `fetch` of the application may accept a relative URL.
   const { pathname } = new URL(url, "http://localhost");
+  const route = hash(method.toUpperCase() + pathname.replace(PARAMETER, "/*"));
+  const topResource = DISCORD_RESOURCE.exec(pathname)?.[0] ?? "";
   return {
-    route: hash(method.toUpperCase() + pathname.replace(PARAMETER, "/*")),
-    topResource: DISCORD_RESOURCE.exec(pathname)?.[0] ?? "",
+    route,
+    topResource,
+    routeInResource: hash(route + topResource),
     likelyResource: GITHUB_RESOURCES.find(({ path }) => path.test(pathname))?.resource ?? "core",
   };
 });

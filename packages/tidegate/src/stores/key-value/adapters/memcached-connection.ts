@@ -3,6 +3,7 @@
 // lack them. Source: doc/protocol.txt in Memcached's repository.
 
 import { connect, type Socket } from "node:net";
+import { ownCopy } from "../../../policy/counted-key.ts";
 
 export interface Server {
   readonly host: string;
@@ -96,7 +97,7 @@ export class MemcachedConnection {
     if (this.#received.length < end) return undefined;
 
     // The store remembers values, and a slice would keep all that was received with it in memory.
-    const value = Buffer.from(this.#received.slice(start, valueEnd), "latin1").toString("latin1");
+    const value = ownCopy(this.#received.slice(start, valueEnd));
     this.#received = this.#received.slice(end);
     return { code, cas, value };
   }
