@@ -122,11 +122,10 @@ export function readOptions<Options extends OptionRules>(
   options: Options,
   written: object,
 ): OptionValues<Options> {
-  validateOptions(owner, written, Object.keys(options));
+  const names = Object.keys(options);
+  validateOptions(owner, written, names);
 
   const values: Record<string, unknown> = {};
-  for (const [name, rule] of Object.entries(options)) {
-    values[name] = rule.read(name, Reflect.get(written, name));
-  }
+  for (const name of names) values[name] = options[name]!.read(name, Reflect.get(written, name));
   return values as OptionValues<Options>;
 }

@@ -138,17 +138,21 @@ export function validateOptions(
   options: unknown,
   names: readonly string[],
 ): void {
-  const publicNames = names.filter((name) => name !== "internal");
   if (!isRecord(options)) {
-    throw optionError(where, `an object with ${publicNames.join(", ")}`, options);
+    throw optionError(where, `an object with ${withoutInternal(names).join(", ")}`, options);
   }
 
   const unknown = Object.keys(options).find((name) => !names.includes(name));
   if (unknown === undefined) return;
 
+  const publicNames = withoutInternal(names);
   const isFunctionName = typeof where === "string";
   if (isFunctionName) throw invalid({ ...unknownKey([unknown], publicNames), owner: where });
   throw invalid(unknownKey([...where, unknown], publicNames));
+}
+
+function withoutInternal(names: readonly string[]): string[] {
+  return names.filter((name) => name !== "internal");
 }
 
 /** Returns the problem of a path whose last name is unknown, to be passed to invalid(). */

@@ -12,6 +12,7 @@ import {
   validateWord,
 } from "../options/options.ts";
 import { type FieldName, within } from "../options/problem.ts";
+import { memoize } from "../platform/memoize.ts";
 import type { NamedLimits } from "./named-limits.ts";
 import {
   DEFAULT_ON_STORE_FAILURE,
@@ -71,18 +72,22 @@ export type CheckedSettings = ReturnType<typeof readSettings>;
  * @throws TidegateError INVALID_OPTION naming the first invalid setting.
  */
 export function readSettings(base: PolicyBase, limits: NamedLimits) {
+  return { ...readCommonSettings(base), thresholds: readThresholds(base, limits) };
+}
+
+/** Cached, because each customer may have a list of limits of their own. */
+const readCommonSettings = memoize((base: PolicyBase) => {
   const { settings } = base;
   const { blockFor, nearLimit = DEFAULT_NEAR_LIMIT } = settings;
   const path = ["policies", base.name];
   return {
     blockUs: readBlockUs([...path, "blockFor"], blockFor),
     nearShare: readShare([...path, "nearLimit"], nearLimit),
-    thresholds: readThresholds(base, limits),
     sharing: within(path, () => readSharing(base)),
     shadow: validateFlag([...path, "shadow"], settings.shadow),
     idTtlUs: recordUs([...path, "idTtl"], settings.idTtl, DEFAULT_ID_TTL_MS),
   };
-}
+});
 
 /** Returns 0 if denials start no block. */
 function readBlockUs(field: FieldName, blockFor: string | undefined): number {

@@ -7,13 +7,15 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { compileLimits } from "../algorithms/limits.ts";
 import { optionError } from "../options/options.ts";
-import { memoize } from "../platform/memoize.ts";
+import { BudgetedCache } from "../platform/budgeted-cache.ts";
+import { compiledBudget } from "./compiled-budget.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { readLimits } from "./named-limits.ts";
 import { isListChoice } from "./stored-choice.ts";
 
-/** How many lists that requests have brought are cached for one policy. Each takes a few kilobytes. */
-const MAX_CACHED_LISTS = 1_000;
+/** The size of a compiled list with one limit, and what each further limit adds, in bytes, as measured. */
+const LIST_BYTES = 2_000;
+const FURTHER_LIMIT_BYTES = 1_200;
 
 /** Maximum length of such a list as JSON. */
 const MAX_LIST_LENGTH = 2_000;
@@ -21,31 +23,31 @@ const MAX_LIST_LENGTH = 2_000;
 const PRINTABLE_ASCII = /^[ -~]*$/;
 
 /**
- * Creates a function that compiles the list of a request. It looks for the same array first, and then for an equal one.
- * Equal lists must get the same result, because cached denials compare policies by reference.
+ * Creates a function that compiles the list of a request. Equal lists must get the same result, because cached denials
+ * compare policies by reference.
  */
 export function createListCache(policyLimits: LimitSet): (list: readonly Limit[]) => LimitSet {
-  const byChoice = new Map<string, LimitSet>();
-  return memoize((list: readonly Limit[]) => {
+  const byChoice = new BudgetedCache<LimitSet>(compiledBudget);
+  return (list) => {
     const choice = encodeChoice(list);
     const cached = byChoice.get(choice);
     if (cached !== undefined) return cached;
 
     const set = compileList(policyLimits, list, choice);
-    if (byChoice.size >= MAX_CACHED_LISTS) byChoice.clear();
-    byChoice.set(choice, set);
+    byChoice.add(choice, set, LIST_BYTES + FURTHER_LIMIT_BYTES * (set.limits.length - 1));
     return set;
-  });
+  };
 }
 
 function compileList(policyLimits: LimitSet, list: readonly Limit[], choice: string): LimitSet {
-  const { limits, names } = readLimits(policyLimits.base.name, "limits", list);
-  policyLimits.base.validateLimits?.("limits", limits);
+  const { base, plan } = policyLimits;
+  const { limits, names } = readLimits(base.name, "limits", list);
+  base.validateLimits?.("limits", limits);
 
   const marked = limits.map((limit) =>
     isVersionOfPolicy(limit, limits, policyLimits) ? limit : { ...limit, isOwnRule: true },
   );
-  return createLimitSet({ ...policyLimits, choice }, { limits: marked, names });
+  return createLimitSet({ base, plan, choice }, { limits: marked, names });
 }
 
 /**

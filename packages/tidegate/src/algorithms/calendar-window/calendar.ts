@@ -52,6 +52,7 @@ export const PREVIOUS_START = 0;
 export const WINDOW_START = 1;
 export const WINDOW_END = 2;
 const BOUNDARIES = 5;
+const NO_BOUNDARIES: Float64Array = new Float64Array(BOUNDARIES);
 
 /**
  * Creates a calendar. A date starts when the zone's clocks first show 00:00 or, if a clock change skips midnight, right
@@ -67,26 +68,15 @@ export function createCalendar(
   startsOn = USUAL_STARTS[period],
   startsAt = "",
 ): Calendar {
-  const offsetAt = createOffsets(timeZone);
-  const firstDayOf = createFirstDays(period, startsOn);
-  const startSecond = secondOfDay(startsAt);
-  const windows: Windows = {
-    ofLocalDate(nowUs) {
-      const seconds = Math.floor(nowUs / SECOND_US);
-      return firstDayOf(Math.floor((seconds + offsetAt(seconds)) / DAY_SECONDS));
-    },
-    next: (firstDay) => firstDayOf(firstDay + DAYS_MAX[period]),
-    previous: (firstDay) => firstDayOf(firstDay - 1),
-    startUs: (firstDay) =>
-      instantOfLocalTime(firstDay * DAY_SECONDS + startSecond, offsetAt) * SECOND_US,
-  };
-
   // A cache hit takes 6 ns. findBoundaries() takes about 60 us, or 140 us near a clock change, nearly all in Intl.
-  let cached: Float64Array = new Float64Array(BOUNDARIES);
+  // Until then, a calendar is small: each customer may have one.
+  let cached = NO_BOUNDARIES;
   return {
     boundariesAround(nowUs) {
       const isCached = nowUs >= cached[WINDOW_START]! && nowUs < cached[WINDOW_END]!;
-      if (!isCached) cached = findBoundaries(windows, nowUs);
+      if (!isCached) {
+        cached = findBoundaries(createWindows({ period, timeZone, startsOn, startsAt }), nowUs);
+      }
       return cached;
     },
   };
@@ -99,6 +89,29 @@ interface Windows {
   next(firstDay: number): number;
   previous(firstDay: number): number;
   startUs(firstDay: number): number;
+}
+
+interface WindowRules {
+  readonly period: CalendarPeriod;
+  readonly timeZone: string;
+  readonly startsOn: CalendarStart | undefined;
+  readonly startsAt: string;
+}
+
+function createWindows({ period, timeZone, startsOn, startsAt }: WindowRules): Windows {
+  const offsetAt = createOffsets(timeZone);
+  const firstDayOf = createFirstDays(period, startsOn);
+  const startSecond = secondOfDay(startsAt);
+  return {
+    ofLocalDate(nowUs) {
+      const seconds = Math.floor(nowUs / SECOND_US);
+      return firstDayOf(Math.floor((seconds + offsetAt(seconds)) / DAY_SECONDS));
+    },
+    next: (firstDay) => firstDayOf(firstDay + DAYS_MAX[period]),
+    previous: (firstDay) => firstDayOf(firstDay - 1),
+    startUs: (firstDay) =>
+      instantOfLocalTime(firstDay * DAY_SECONDS + startSecond, offsetAt) * SECOND_US,
+  };
 }
 
 function findBoundaries(windows: Windows, nowUs: number): Float64Array {

@@ -98,6 +98,8 @@ function findChange(
 
 /** Returns by how many seconds a fixed offset is ahead of UTC; undefined for any other string. */
 function parseFixedOffset(timeZone: string): number | undefined {
+  if (timeZone === "UTC") return 0;
+
   const parts = FIXED_OFFSET.exec(timeZone)?.groups;
   if (parts === undefined) return undefined;
 

@@ -2,15 +2,36 @@
 // different effects, so equal overrides share one. Effects are reference-counted, and dropped with their last override.
 
 import type { FieldName } from "../../options/problem.ts";
+import { referWeakly } from "../../platform/budgeted-cache.ts";
+import { compiledBudget } from "../compiled-budget.ts";
 import type { LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideLimits } from "./compile-override.ts";
-import { type CompiledSlot, compiledEffects } from "./compiled-effects.ts";
 import { effectText } from "./overrides.ts";
 
 /** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
 export type CompileOverride = (field: FieldName, override: OverrideOptions) => OverrideLimits;
+
+/** The size of a compiled effect with limits of its own, in bytes, as measured. */
+const COMPILED_BYTES = 3_000;
+
+/** A cache of one entry, which the budget of compiled limits may empty. */
+class CompiledSlot {
+  compiled: OverrideLimits | undefined;
+
+  constructor(compiled: OverrideLimits) {
+    this.compiled = compiled;
+  }
+
+  addToBudget(): void {
+    compiledBudget.add({ cache: referWeakly(this), key: "", bytes: COMPILED_BYTES });
+  }
+
+  delete(): void {
+    this.compiled = undefined;
+  }
+}
 
 /** After allowEviction(), it may lose its compiled form at any time, and then compiles it again. */
 export class SharedEffect {
@@ -30,7 +51,7 @@ export class SharedEffect {
     this.#field = field;
     this.#override = override;
     this.#compile = compile;
-    this.#slot = { compiled: compile(field, override) };
+    this.#slot = new CompiledSlot(compile(field, override));
   }
 
   get limits(): LimitSet {
@@ -53,7 +74,7 @@ export class SharedEffect {
     // Without limits, an effect only points to its plan.
     if (this.#isEvictable || this.#override.limits === undefined) return;
     this.#isEvictable = true;
-    compiledEffects?.add(this.#slot);
+    this.#slot.addToBudget();
   }
 
   #get(): OverrideLimits {
@@ -63,7 +84,7 @@ export class SharedEffect {
   #compileAgain(): OverrideLimits {
     const compiled = this.#compile(this.#field, this.#override);
     this.#slot.compiled = compiled;
-    compiledEffects?.add(this.#slot);
+    this.#slot.addToBudget();
     return compiled;
   }
 }
@@ -110,7 +131,7 @@ export class OverrideEffects {
       this.units.set(policy.suffix, policy);
     }
 
-    // A file is validated with a throwaway policy for each override. The cache would keep all of them alive, because
+    // A file is validated with a throwaway policy for each override. The budget would keep all of them alive, because
     // a WeakRef holds its target until the running code has ended.
     if (this.#inUse.size > 1) effect.allowEviction();
   }
