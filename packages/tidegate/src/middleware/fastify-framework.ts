@@ -1,7 +1,6 @@
 // Connects the shared logic of the middlewares to Fastify, for "tidegate/fastify" and "tidegate/nest".
 
 import type { FastifyReply, FastifyRequest, RouteHandlerMethod } from "fastify";
-import { getOrCreate } from "../platform/collections.ts";
 import {
   clientKey,
   defaultKey,
@@ -41,20 +40,22 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
 };
 
 /** If the client has left, Fastify drops a streamed payload without ending the response. So watch `send` too. */
-function watchHandler(request: FastifyRequest, reply: FastifyReply): HandlerState {
+function watchHandler(request: FastifyRequest, reply: WatchedReply): HandlerState {
   const handler = watchNodeHandler(request.raw, reply.raw);
   endAfterCall(handler, reply, "send");
-  getOrCreate(watchedHandlers, reply, () => []).push(handler);
+  reply[HANDLERS] = [...(reply[HANDLERS] ?? []), handler];
   return handler;
 }
 
-const watchedHandlers = new WeakMap<FastifyReply, HandlerState[]>();
+// A property, because a WeakMap with an entry per request burdens the garbage collector.
+const HANDLERS = Symbol("handlers");
+type WatchedReply = FastifyReply & { [HANDLERS]?: readonly HandlerState[] };
 
 /** If the client has left, Fastify does not even call `send` for an async handler that returns nothing. */
 export function withWatchedPromise(routeHandler: RouteHandlerMethod): RouteHandlerMethod {
   return function (request, reply) {
     const result = routeHandler.call(this, request, reply);
-    const handlers = watchedHandlers.get(reply);
+    const handlers = (reply as WatchedReply)[HANDLERS];
     if (handlers === undefined || !(result instanceof Promise)) return result;
 
     for (const handler of handlers) {

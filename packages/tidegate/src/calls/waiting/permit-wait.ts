@@ -21,12 +21,14 @@ const PAUSES_MS = [3, 12, 30];
 type MaybeProvisional = Decision & { readonly provisional?: true };
 
 /** schedule() with the last argument that `Limiter` does not show. */
-type HintedSchedule = (
-  requests: Requests,
-  work: Work<unknown>,
-  options: object,
-  hints: ReserveHints,
-) => Promise<Decision>;
+interface HintedScheduler {
+  schedule(
+    requests: Requests,
+    work: Work<unknown>,
+    options: object,
+    hints: ReserveHints,
+  ): Promise<Decision>;
+}
 
 const waitingRequestsOf = memoize((_: Limiter) => new WaitingRequests());
 
@@ -79,8 +81,6 @@ export function scheduleSoon(
   work: Work<unknown>,
   { signal: firstSignal, signalForRetry, maxQueueMs }: SoonOptions,
 ): Promise<Decision> {
-  const schedule: HintedSchedule = limiter.schedule.bind(limiter);
-
   return awaitPermit(limiter, requests, (hints, stopWaiting) => {
     // The answer of schedule() comes only after the work, so the wait must be ended here.
     const run: Work<unknown> = (reservation, workSignal) => {
@@ -89,7 +89,8 @@ export function scheduleSoon(
     };
     const isRetry = stopWaiting !== undefined;
     const signal = isRetry && signalForRetry ? signalForRetry() : firstSignal;
-    return schedule(requests, run, { retry: false, signal }, { ...hints, maxQueueMs });
+    const allHints = { awaitsPermit: hints?.awaitsPermit, maxQueueMs };
+    return (limiter as HintedScheduler).schedule(requests, run, { retry: false, signal }, allHints);
   });
 }
 

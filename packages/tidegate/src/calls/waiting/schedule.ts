@@ -127,7 +127,7 @@ export class JobScheduler {
   }
 
   #createJob(requests: Requests, options: ScheduleOptions): Job {
-    const queueNames = validateAndNameQueues(requests);
+    const queueNames = options.retry === false ? [] : validateAndNameQueues(requests);
     const maxWaitUs = readMaxWaitUs(options);
     const nowUs = this.#state.clock.now();
     const waiter = createWaiter({

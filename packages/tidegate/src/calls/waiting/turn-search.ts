@@ -39,22 +39,19 @@ export interface TurnContext extends WaitContext {
  * @param hints apply only with `retry: false`.
  */
 export function awaitTurn(context: TurnContext, job: Job, hints?: ReserveHints): Promise<Decision> {
+  // Such a job enters no wait queue.
+  if (job.options.retry === false) return reserve(context, job, job.requests, hints);
+
   const stopListening = wakeOnAbort(job);
   const stopHeartbeat = IS_WORKER ? startHeartbeat(job.waiter, context) : undefined;
   const history = new WaitHistory(context, job.waiter);
 
-  const decision =
-    job.options.retry === false ? askOnce(context, job, hints) : askInTurn(context, job, history);
-  return decision.finally(() => {
+  return askInTurn(context, job, history).finally(() => {
     stopHeartbeat?.();
     stopListening?.();
     context.queues.leave(job.waiter);
     history.releasePositions();
   });
-}
-
-async function askOnce(context: TurnContext, job: Job, hints?: ReserveHints): Promise<Decision> {
-  return reserve(context, job, job.requests, hints);
 }
 
 async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): Promise<Decision> {

@@ -85,7 +85,7 @@ export class Decider<Request extends object, Response> {
     return this.#publish(request, response, visitOf(request)!, current, decision);
   }
 
-  /** Like `decide`, but without a promise if the limiter can decide in memory. It ignores the option `refundWhen`. */
+  /** Like `decide`, but without a promise if the limiter can decide in memory. */
   decideOne(
     request: Request,
     response: Response,
@@ -94,7 +94,8 @@ export class Decider<Request extends object, Response> {
   ): GuardResult | Promise<GuardResult> {
     if (isAlreadyPaid(visit, this.#limiter, charge)) return "proceed";
 
-    const decision = charge.needsReservation ? undefined : this.#limiter.checkNow(charge.request);
+    const mayReserve = charge.needsReservation || Boolean(this.#refundWhen);
+    const decision = mayReserve ? undefined : this.#limiter.checkNow(charge.request);
     if (decision === undefined) return this.decide(request, response, [charge]);
     return this.#publish(request, response, visit, [charge], decision);
   }

@@ -143,15 +143,15 @@ export class Guard<Request extends object, Response> {
   }
 }
 
-/** Returns the options for the fast path, or undefined if any other option affects the charge or its refund. */
+/** Returns the options for the fast path, or undefined if any other option affects the charge. */
 function findFastPath<Request>(
   options: AnyOptions<Request>,
   clientIp: KeyFunction<Request>,
 ): FastPathOptions<Request> | undefined {
-  const { limiter, policy, key, cost, skip, refundWhen, plan, limits, grants } = options;
+  const { limiter, policy, key, cost, skip, plan, limits, grants } = options;
   if (typeof policy !== "string") return undefined;
   if (distinguishesPolicies(key) || distinguishesPolicies(cost)) return undefined;
-  if (skip || refundWhen || plan || limits || grants || isServiceClient(limiter)) return undefined;
+  if (skip || plan || limits || grants || isServiceClient(limiter)) return undefined;
   return { policy, keyOf: key ?? clientIp, cost: cost ?? 1 } as FastPathOptions<Request>;
 }
 

@@ -5,6 +5,12 @@
 export class HandlerState {
   #isRunning = false;
   #onEnd: (() => void) | undefined;
+  readonly #beforeWait: (() => void) | undefined;
+
+  /** @param beforeWait runs when somebody begins to wait for the end, which happens only after a disconnect. */
+  constructor(beforeWait?: () => void) {
+    this.#beforeWait = beforeWait;
+  }
 
   start(): void {
     this.#isRunning = true;
@@ -20,6 +26,7 @@ export class HandlerState {
 
   /** Calls `listener` when the handler ends; at once if it is not running. There can be only one listener. */
   onceEnded(listener: () => void): void {
+    if (this.#isRunning) this.#beforeWait?.();
     if (this.#isRunning) {
       this.#onEnd = listener;
     } else {

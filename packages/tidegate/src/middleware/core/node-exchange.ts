@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { getOrCreate } from "../../platform/collections.ts";
-import { sharedByCopies } from "../../platform/shared-by-copies.ts";
+import { sharedSymbol } from "../../platform/shared-by-copies.ts";
 import type { Exchange } from "./exchange.ts";
 import type { RateLimitHeaders } from "./response/rate-limit-headers.ts";
 
@@ -20,11 +20,17 @@ export function fingerprintOf(req: IncomingMessage, url = req.url): string | und
   return [req.method, url, socket?.remoteAddress, ...rawHeaders].join("\n");
 }
 
-const ownCloseListeners = sharedByCopies("closeListeners", () => new WeakSet<object>());
+// Our listeners are marked by a property, because a WeakSet with an entry per request burdens the garbage collector.
+const OWN_LISTENER = sharedSymbol("closeListener");
 
 /** Whether a listener for "close" belongs to one of our middlewares, and not to the application. */
 export function isOwnCloseListener(listener: object): boolean {
-  return ownCloseListeners.has(listener);
+  return OWN_LISTENER in listener;
+}
+
+function markAsOwn(listener: () => void): () => void {
+  (listener as unknown as Record<symbol, boolean>)[OWN_LISTENER] = true;
+  return listener;
 }
 
 /** Returns an object that reports when the response has been sent, or the client has disconnected. */
@@ -44,21 +50,25 @@ export function watchExchange(
         return () => {};
       }
 
+      let isListening = true;
       const stopListening = () => {
-        res.off("close", onClose);
-        stopListeningToSocket();
+        isListening = false;
+        stopListeningToSocket?.();
       };
-      const onClose = () => {
+      const onClose = markAsOwn(() => {
+        if (!isListening) return;
         stopListening();
         listener();
-      };
+      });
 
-      // The response alone is not enough. Before Node 24, a pipelined response that waits for an earlier one gets no
-      // "close" event when its connection closes.
-      res.once("close", onClose);
-      ownCloseListeners.add(onClose);
-      const stopListeningToSocket = onSocketClose(socket, onClose);
-      return stopListening;
+      // A pipelined response has no socket while it waits for an earlier one. Before Node 24, it then gets no "close"
+      // event when its connection closes.
+      res.on("close", onClose);
+      const stopListeningToSocket = res.socket ? undefined : onSocketClose(socket, onClose);
+      return () => {
+        stopListening();
+        res.off("close", onClose);
+      };
     },
   };
 }
@@ -85,7 +95,6 @@ function listenForClose(socket: Socket): Set<() => void> {
   const onClose = () => {
     for (const listener of [...listeners]) listener();
   };
-  socket.once("close", onClose);
-  ownCloseListeners.add(onClose);
+  socket.once("close", markAsOwn(onClose));
   return listeners;
 }

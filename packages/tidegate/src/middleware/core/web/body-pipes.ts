@@ -2,9 +2,13 @@
 
 export type Pipe = Pick<TransformStream, "readable" | "writable">;
 
-export function createPipe(): Pipe {
+/** @param firstChunks the beginning of the body, if that has been read already. */
+export function createPipe(firstChunks: readonly unknown[] = []): Pipe {
+  const start = (controller: TransformStreamDefaultController) => {
+    for (const chunk of firstChunks) controller.enqueue(chunk);
+  };
   // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
-  return new TransformStream({}, undefined, { highWaterMark: 2 });
+  return new TransformStream({ start }, undefined, { highWaterMark: 2 });
 }
 
 /** A global of Cloudflare Workers, which take Content-Length from such a stream. */

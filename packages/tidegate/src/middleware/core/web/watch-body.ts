@@ -1,9 +1,10 @@
 // Detects when a standard Response has been sent, so that its request can release a concurrency permit or be refunded.
 //
-// A Response has no event for that, so we watch its body, in one of two ways:
+// A Response has no event for that, so we watch its body, in one of three ways:
 // - Pipe it through a stream of ours. That sees the true end, but the runtime no longer finds the length of the body,
 //   and Bun loses its default type.
 // - Read a clone of it, and send the original unchanged. That suits only bodies that are short and already complete.
+// - Read such a body itself, and send a copy.
 //
 // The runtimes differ in which way works when, so each has its own function below.
 
@@ -26,6 +27,9 @@ export interface Delivery {
 /** A body without a reader after this time was discarded, for example by an outer middleware. */
 const MAX_UNREAD_MS = 1_000;
 
+/** A body of more chunks is a stream, which may never end. */
+const MAX_COPIED_CHUNKS = 2;
+
 /** Finishes `delivery` when the body of `response` has been sent. Returns the response to send in its place. */
 export function watchBody(response: Response, delivery: Delivery): Response | Promise<Response> {
   // Node may cancel a body when its clone is collected, so there we never clone.
@@ -40,21 +44,39 @@ export function watchBody(response: Response, delivery: Delivery): Response | Pr
   return watchInBunOrDeno(response, body, delivery);
 }
 
-/** Always pipes. A body that is already complete is then sent as a Blob, so that it still gets Content-Length. */
+/** Copies a body that is already complete, and else pipes. A copy keeps Content-Length, and takes half the time. */
 async function watchInNode(
   { status, statusText, headers }: Response,
   body: ReadableStream,
   delivery: Delivery,
 ): Promise<Response> {
-  const pipe = createPipe();
-  const piping = sendThrough(pipe, body, delivery);
-
-  const isComplete = !headers.has("transfer-encoding") && (await succeedsWithinTick(piping));
-  if (!isComplete) return new Response(pipe.readable, { status, statusText, headers });
-
+  const reader = body.getReader();
   const chunks: Uint8Array<ArrayBuffer>[] = [];
-  for await (const chunk of pipe.readable) chunks.push(chunk);
-  return new Response(new Blob(chunks), { status, statusText, headers });
+  const mayBeComplete = !headers.has("transfer-encoding");
+  if (mayBeComplete && (await succeedsWithinTick(readShortBody(reader, chunks)))) {
+    delivery.finish({ sent: true });
+    const copy = chunks.length === 1 ? chunks[0] : new Blob(chunks);
+    return new Response(copy, { status, statusText, headers });
+  }
+
+  // This cancels the read that is pending. Its chunk stays in the body.
+  reader.releaseLock();
+  const pipe = createPipe(chunks);
+  sendThrough(pipe, body, delivery);
+  return new Response(pipe.readable, { status, statusText, headers });
+}
+
+/** Appends the first chunks of a body to a list. Returns whether they are all. */
+async function readShortBody(
+  reader: ReadableStreamDefaultReader,
+  chunks: unknown[],
+): Promise<boolean> {
+  while (chunks.length <= MAX_COPIED_CHUNKS) {
+    const { done, value } = await reader.read();
+    if (done) return true;
+    chunks.push(value);
+  }
+  return false;
 }
 
 /** Uses the clone if the body is already complete, and else pipes. */
@@ -106,16 +128,14 @@ function finishAfterClone(clone: CloneReader, delivery: Delivery): void {
   delivery.keepWorkerAlive(() => finished);
 }
 
-/** Starts to pipe a body, and finishes `delivery` at its end. Resolves when the whole body has entered the pipe. */
-function sendThrough(pipe: Pipe, body: ReadableStream, delivery: Delivery): Promise<true> {
-  const piping = body.pipeTo(pipe.writable).then(() => true as const);
-  finishAfter(piping, delivery);
+/** Starts to pipe a body, and finishes `delivery` when all of it has entered the pipe. */
+function sendThrough(pipe: Pipe, body: ReadableStream, delivery: Delivery): void {
+  finishAfter(body.pipeTo(pipe.writable), delivery);
 
   const cancelTimer = systemTimer.after(MAX_UNREAD_MS, () => {
     if (!pipe.readable.locked) delivery.finish({ sent: false });
   });
   delivery.onceOver(cancelTimer);
-  return piping;
 }
 
 function finishAfter(sending: Promise<unknown>, delivery: Delivery): Promise<void> {
