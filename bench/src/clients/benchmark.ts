@@ -3,19 +3,16 @@
 // A driver reads lines of a contender's name, the checks in flight and a time in milliseconds. It prints a Slice each.
 // With 0 in flight, it sends one check for the trial instead, and prints whether that was allowed.
 
-import { spawn } from "node:child_process";
-import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
-import { HERE } from "../against/checkout.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median, percentile } from "../report/statistics.ts";
 import { TRIAL_LIMIT, verifyLimiter } from "../verify.ts";
+import { startDriver } from "./driver.ts";
 
-const GO_DRIVER = "bench/src/clients/go";
+const DRIVERS = { python: "contenders.py", go: "go" };
 /** The policies of the service, with their limits an hour. The peers get the same limits. */
 const LIMITS = { api: 100_000, trial: TRIAL_LIMIT };
 
@@ -47,7 +44,7 @@ interface Slice {
 interface Contender {
   readonly title: string;
   readonly name: string;
-  readonly driver: ReturnType<typeof startDriver>;
+  readonly driver: ReturnType<typeof startContenders>;
   /** The processes that work for it. */
   readonly servers: readonly { readonly pid: number }[];
 }
@@ -66,7 +63,7 @@ export const clientsBenchmark: Benchmark = {
     for (const { title, language, prefix, peer, loads } of CLIENTS) {
       await verifyClients(language, [`${prefix}peer`, `${prefix}tidegate`], urls);
 
-      using driver = startDriver(language, urls, "api");
+      using driver = startContenders(language, urls, "api");
       const ours = { name: `${prefix}tidegate`, servers: [service, redis] };
       const contenders = [
         { title: peer, name: `${prefix}peer`, driver, servers: [redis] },
@@ -92,32 +89,16 @@ async function verifyClients(
   names: readonly string[],
   urls: readonly string[],
 ) {
-  using driver = startDriver(language, urls, "trial");
+  using driver = startContenders(language, urls, "trial");
   for (const name of names) await verifyLimiter(`${name} in ${language}`, () => driver.check(name));
 }
 
-function startDriver(language: Language, urls: readonly string[], policy: keyof typeof LIMITS) {
-  const [program, ...args] =
-    language === "go"
-      ? ["go", "-C", join(HERE, GO_DRIVER), "run", "."]
-      : ["python3", "-B", join(import.meta.dirname, "contenders.py")];
-  const PYTHONPATH = `${join(HERE, "clients/python/src")}:${process.env.TIDEGATE_BENCH_LIMITS}`;
-  const child = spawn(program!, [...args, ...urls, policy, String(LIMITS[policy])], {
-    env: { ...process.env, PYTHONPATH },
-    stdio: ["pipe", "pipe", "inherit"],
-  });
-  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-  const ask = async (line: string) => {
-    child.stdin.write(`${line}\n`);
-    const { done, value } = await lines.next();
-    if (done) throw new Error(`the driver for ${language} has ended`);
-    return JSON.parse(value);
-  };
+function startContenders(language: Language, urls: readonly string[], policy: keyof typeof LIMITS) {
+  const driver = startDriver(DRIVERS[language], [...urls, policy, String(LIMITS[policy])]);
   return {
-    run: (name: string, inFlight: number, ms: number): Promise<Slice> =>
-      ask(`${name} ${inFlight} ${ms}`),
-    check: (name: string): Promise<boolean> => ask(`${name} 0 0`),
-    [Symbol.dispose]: () => void child.stdin.end(),
+    run: (name: string, inFlight: number, ms: number) => driver.ask<Slice>(`${name} ${inFlight} ${ms}`),
+    check: (name: string) => driver.ask<boolean>(`${name} 0 0`),
+    [Symbol.dispose]: driver[Symbol.dispose],
   };
 }
 
@@ -173,7 +154,7 @@ async function measurePythonJobs(
   { rounds, sliceMs }: Effort,
 ): Promise<Section> {
   await verifyClients("python", ["job", "async-job"], urls);
-  using driver = startDriver("python", urls, "api");
+  using driver = startContenders("python", urls, "api");
 
   const measurements: Measurement[] = [];
   for (const { title, name, inFlight } of PYTHON_JOBS) {

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
+	"driver/cputime"
 	"github.com/go-redis/redis_rate/v10"
 	"github.com/redis/go-redis/v9"
 	"tidegate"
@@ -24,12 +24,6 @@ func must[T any](value T, err error) T {
 		log.Fatal(err)
 	}
 	return value
-}
-
-func cpuMicroseconds() int64 {
-	var usage syscall.Rusage
-	must(0, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	return (usage.Utime.Nano() + usage.Stime.Nano()) / 1000
 }
 
 func main() {
@@ -62,7 +56,7 @@ func main() {
 		var count atomic.Int64
 		var group sync.WaitGroup
 		latencies := make([][]int64, inFlight)
-		before, end := cpuMicroseconds(), time.Now().Add(time.Duration(ms)*time.Millisecond)
+		before, end := cputime.Microseconds(), time.Now().Add(time.Duration(ms)*time.Millisecond)
 		for worker := range inFlight {
 			group.Go(func() {
 				for started := time.Now(); started.Before(end); started = time.Now() {
@@ -74,7 +68,7 @@ func main() {
 			})
 		}
 		group.Wait()
-		result := map[string]any{"cpuUs": cpuMicroseconds() - before, "latenciesUs": slices.Concat(latencies...)}
+		result := map[string]any{"cpuUs": cputime.Microseconds() - before, "latenciesUs": slices.Concat(latencies...)}
 		must(0, json.NewEncoder(os.Stdout).Encode(result))
 	}
 }
