@@ -11,11 +11,11 @@ const (
 	// At least two batches must fit in flight. The timeout of one batch counts as an outage only if no other gets a
 	// reply meanwhile (see overload.go).
 	maxBatchCalls = callqueue.MaxInFlight / 2
-	// Without this bound, a check would wait for two round trips to a distant or slow service.
+	// Without this bound, a call would wait for two round trips to a distant or slow service.
 	maxGatherTime = time.Millisecond
 )
 
-// A batcher lets concurrent checks share an HTTP request, much like Nagle's algorithm. It sends a batch when it is
+// A batcher lets concurrent calls share an HTTP request, much like Nagle's algorithm. It sends a batch when it is
 // full, when no other is in flight, or after maxGatherTime.
 type batcher struct {
 	remote *remote
@@ -29,6 +29,8 @@ type batcher struct {
 type batchKind struct {
 	policy string // a reply waits for its slowest call, so a slow policy must not delay others
 	class  trafficClass
+	// granter is set for settlements and extensions: the endpoint that has granted their reservations.
+	granter *endpoint
 }
 
 // A batch is the calls of one HTTP request. It is open while it gathers further calls.
@@ -64,23 +66,29 @@ func newBatch(first outgoingCall) *batch {
 	return &batch{calls: []outgoingCall{first}, done: make(chan struct{})}
 }
 
-func (b *batch) send(r *remote, class trafficClass) { b.reply, b.err = r.send(b.calls, class) }
+func (b *batch) send(r *remote, kind batchKind) {
+	if kind.granter != nil {
+		b.reply, b.err = r.sendToGranter(b.calls, kind.granter)
+	} else {
+		b.reply, b.err = r.send(b.calls, kind.class)
+	}
+}
 
 // sendAlone sends a call in a request of its own, without blocking. It may be slow, so no batch waits for its end.
-func (b *batcher) sendAlone(call outgoingCall, class trafficClass) ticket {
+func (b *batcher) sendAlone(call outgoingCall, kind batchKind) ticket {
 	single := newBatch(call)
 	go func() {
 		defer close(single.done)
-		single.send(b.remote, class)
+		single.send(b.remote, kind)
 	}()
 	return ticket{batch: single}
 }
 
 // add sends a call together with others of its kind, without blocking.
 func (b *batcher) add(call outgoingCall, kind batchKind) ticket {
-	// A full batch of larger calls would exceed the size of a request.
-	if len(call.encoded) > maxCallBytes/maxBatchCalls {
-		return b.sendAlone(call, kind.class)
+	// A full batch of lists or of large calls would exceed the bounds of a request.
+	if call.isList || len(call.encoded) > maxCallBytes/maxBatchCalls {
+		return b.sendAlone(call, kind)
 	}
 
 	b.mu.Lock()
@@ -96,7 +104,7 @@ func (b *batcher) add(call outgoingCall, kind batchKind) ticket {
 
 	created := newBatch(call)
 	if b.inFlight == 0 {
-		b.sendLocked(created, kind.class)
+		b.sendLocked(created, kind)
 	} else {
 		b.gatherLocked(created, kind)
 	}
@@ -120,15 +128,15 @@ func (b *batcher) flushLocked(kind batchKind) {
 	open := b.gathering[kind]
 	delete(b.gathering, kind)
 	open.timer.Stop()
-	b.sendLocked(open, kind.class)
+	b.sendLocked(open, kind)
 }
 
 // sendLocked sends a batch without blocking, and counts it as in flight.
-func (b *batcher) sendLocked(sent *batch, class trafficClass) {
+func (b *batcher) sendLocked(sent *batch, kind batchKind) {
 	b.inFlight++
 	go func() {
 		defer close(sent.done)
-		sent.send(b.remote, class)
+		sent.send(b.remote, kind)
 		b.onBatchEnded()
 	}()
 }

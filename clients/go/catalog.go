@@ -9,7 +9,7 @@ import (
 // A catalog is the client's copy of the service's policies, without their overrides and grants. It arrives with a reply
 // whenever it has changed, and is never modified.
 //
-// Until the first reply, the catalog is nil. Only lacksPlan and mayAwaitPermit may be called then.
+// Until the first reply, the catalog is nil. Only lacksPlan and hasPermits may be called then.
 type catalog struct {
 	Version       string
 	DefaultPolicy string // decides the requests that name an unknown policy
@@ -44,14 +44,13 @@ func (c *catalog) lacksPlan(request Request) bool {
 	return plans != nil && !hasPlan
 }
 
-// mayAwaitPermit reports whether the service may delay its answer until a permit is free. It assumes so if the
-// limits are unknown.
-func (c *catalog) mayAwaitPermit(request Request) bool {
+// hasPermits reports whether a request has a concurrency limit, if the catalog has its limits.
+func (c *catalog) hasPermits(request Request) (hasPermits, isKnown bool) {
 	if c == nil || request.Limits != nil {
-		return true
+		return false, false
 	}
 	limits, isKnown := c.Limits[c.policyFor(request)][request.Plan]
-	return !isKnown || slices.ContainsFunc(limits, limit.Spec.HasPermits)
+	return slices.ContainsFunc(limits, limit.Spec.HasPermits), isKnown
 }
 
 // validateAndGetLimits returns the error with which the service would reject the policy, plan or units of a request.

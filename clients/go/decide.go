@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"tidegate/internal/async"
-	"tidegate/internal/millis"
 )
 
 const warnTooBusy = `This process is too busy to make its calls in time. Some are denied with the source "overload". ` +
@@ -22,6 +21,16 @@ type decisionCall struct {
 	requests []Request
 	hint     *waiterHint // nil unless the call comes from Schedule
 	newID    string      // of a reserve whose caller has chosen no ID
+	// awaitsPermit marks the first try of a guard. A denial for lack of permits is then immediate, and provisional.
+	awaitsPermit bool
+}
+
+// sentMethod returns the method that the service receives. Only a reserve can be denied provisionally.
+func (call decisionCall) sentMethod() method {
+	if call.awaitsPermit {
+		return methodReserve
+	}
+	return call.method
 }
 
 // decide makes a call, and returns its decision as a reservation, which may hold nothing. If ctx ends first, the call
@@ -36,14 +45,14 @@ func (c *Client) decide(ctx context.Context, call decisionCall) (*Reservation, e
 	if call.needsNewID() {
 		call.newID = rand.Text()
 	}
-	encoded, err := encodeCall(call.method, call.body())
+	encoded, err := encodeCall(call.sentMethod(), call.body())
 	if err != nil {
 		return nil, err
 	}
 
 	// The call counts towards its keys until it ends. If they have many open calls, it goes to a separate queue.
 	class, leave := c.hotKeys.enter(call.requests)
-	callTicket := c.dispatch(call, outgoingCall{ctx: ctx, encoded: encoded}, class)
+	callTicket := c.dispatch(call, outgoingCall{ctx: ctx, encoded: encoded, isList: len(call.requests) > 1}, class)
 	finish := func() (*Reservation, error) {
 		leave()
 		return c.finishDecision(call, callTicket)
@@ -54,23 +63,26 @@ func (c *Client) decide(ctx context.Context, call decisionCall) (*Reservation, e
 
 // dispatch sends a call without blocking, in a batch if possible.
 func (c *Client) dispatch(call decisionCall, outgoing outgoingCall, class trafficClass) ticket {
+	kind := batchKind{policy: call.requests[0].Policy, class: class}
 	if call.isBatchable(c.remote.catalog.Load()) {
-		return c.batcher.add(outgoing, batchKind{policy: call.requests[0].Policy, class: class})
+		return c.batcher.add(outgoing, kind)
 	}
-	return c.batcher.sendAlone(outgoing, class)
+	return c.batcher.sendAlone(outgoing, kind)
 }
 
-// isBatchable reports whether a call is a plain check. A call that may wait for a permit would hold up its batch.
+// isBatchable reports whether a call may share a request. A guard that waits for a permit would hold up its batch. A
+// job of Schedule plans its calls by their round trip, so they must leave at once.
 func (call decisionCall) isBatchable(policies *catalog) bool {
-	if len(call.requests) > 1 {
-		return false
+	if call.sentMethod() == methodGuard {
+		hasPermits, isKnown := policies.hasPermits(call.requests[0])
+		return isKnown && !hasPermits
 	}
-	return call.method == methodCheck || (call.method == methodGuard && !policies.mayAwaitPermit(call.requests[0]))
+	return call.hint == nil
 }
 
 // finishDecision returns the service's decision of a call that has ended, or else that of the fallback.
 func (c *Client) finishDecision(call decisionCall, callTicket ticket) (*Reservation, error) {
-	reservation, err := c.readReservation(callTicket)
+	reservation, err := c.readReservation(call, callTicket)
 	if err == nil {
 		c.fallback.known.observe(c.remote.catalog.Load(), call.requests, &reservation.Decision)
 	}
@@ -95,7 +107,7 @@ func (c *Client) finishDecision(call decisionCall, callTicket ticket) (*Reservat
 }
 
 // readReservation decodes the service's answer to a call that has ended.
-func (c *Client) readReservation(callTicket ticket) (*Reservation, error) {
+func (c *Client) readReservation(call decisionCall, callTicket ticket) (*Reservation, error) {
 	var result decisionResult
 	answer, err := callTicket.read(&result)
 	if err != nil {
@@ -105,15 +117,10 @@ func (c *Client) readReservation(callTicket ticket) (*Reservation, error) {
 	decision := result.decision()
 	decision.Headers, decision.Denial = answer.Headers, answer.Denial
 	reservation := &Reservation{Decision: decision, startAt: time.Now().Add(decision.Delay), advice: result.advice()}
+	reservation.isProvisional = result.Provisional
 	if result.holdsAnything() {
 		reservation.extendInterval = result.extendInterval()
-		reservation.hold = &serviceHold{
-			remote:    c.remote,
-			pending:   c.pending,
-			granter:   answer.from,
-			ref:       result.holdRef,
-			expiresAt: time.Now().Add(millis.Duration(result.TTLMs)),
-		}
+		reservation.hold = c.newServiceHold(call.requests, answer.from, result.holdRef)
 	}
 	return reservation, nil
 }

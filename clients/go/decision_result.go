@@ -26,6 +26,7 @@ type decisionResult struct {
 	// Only for a reservation.
 	holdRef
 	PermitTTLMs float64 // 0 if it has no permits
+	Provisional bool    // a denial for lack of permits, after which the client calls again
 
 	// Only for a job of Schedule.
 	RestMs    float64 // how long the job must pause, so that an older job of another process gets its turn

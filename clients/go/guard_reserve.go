@@ -42,7 +42,7 @@ func reserveUnderKnownPlan(ctx context.Context, client *Client, request Request)
 	mayHavePlan := func() bool { return !client.remote.catalog.Load().lacksPlan(request) }
 
 	if mayHavePlan() {
-		reservation, err := client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
+		reservation, err := client.guard(ctx, request)
 		// An error may have come with the first catalog, which shows that the plan was the cause.
 		if err == nil || mayHavePlan() {
 			return reservation, err
@@ -51,5 +51,18 @@ func reserveUnderKnownPlan(ctx context.Context, client *Client, request Request)
 
 	client.log.WarnThrottled("Using the default limits of policy " + request.Policy + " for an unknown plan.")
 	request.Plan = ""
-	return client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
+	return client.guard(ctx, request)
+}
+
+// guard decides the request of a middleware. A call that waits for a permit cannot share a batch, but most find one
+// free. So a first try reserves without waiting, and only a request that lacks a permit calls again.
+func (c *Client) guard(ctx context.Context, request Request) (*Reservation, error) {
+	requests := []Request{request}
+	if hasPermits, _ := c.remote.catalog.Load().hasPermits(request); hasPermits {
+		reservation, err := c.decide(ctx, decisionCall{method: methodGuard, requests: requests, awaitsPermit: true})
+		if err != nil || !reservation.isProvisional {
+			return reservation, err
+		}
+	}
+	return c.decide(ctx, decisionCall{method: methodGuard, requests: requests})
 }

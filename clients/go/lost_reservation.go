@@ -12,9 +12,6 @@ package tidegate
 import (
 	"encoding/json"
 	"slices"
-	"time"
-
-	"tidegate/internal/millis"
 )
 
 // maxTTLMs is the longest ttl of a reservation. The true one was in the lost answer.
@@ -23,7 +20,7 @@ const maxTTLMs = 86_400_000
 // needsNewID reports whether a call is a reservation that only the client could settle after a lost answer.
 func (call decisionCall) needsNewID() bool {
 	hasID := func(request Request) bool { return request.ID != "" }
-	return call.method == methodReserve && !slices.ContainsFunc(call.requests, hasID)
+	return call.sentMethod() == methodReserve && !slices.ContainsFunc(call.requests, hasID)
 }
 
 // endLostReservation takes the fallback's reservation for the same call, which is nil after an error.
@@ -34,14 +31,8 @@ func (c *Client) endLostReservation(call decisionCall, receiver *endpoint, ofFal
 	}
 	requests, _ := json.Marshal(bodies) // the call has encoded them too
 
-	lost := &serviceHold{
-		remote:    c.remote,
-		pending:   c.pending,
-		granter:   receiver,
-		ref:       holdRef{ID: call.newID, Requests: requests, TTLMs: maxTTLMs},
-		expiresAt: time.Now().Add(millis.Duration(maxTTLMs)),
-		isLost:    true,
-	}
+	lost := c.newServiceHold(call.requests, receiver, holdRef{ID: call.newID, Requests: requests, TTLMs: maxTTLMs})
+	lost.isLost = true
 	switch {
 	case ofFallback == nil || !ofFallback.Allowed:
 		lost.settleLater(Settlement{Used: Units(0)})

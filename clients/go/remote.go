@@ -42,6 +42,7 @@ type remote struct {
 type outgoingCall struct {
 	ctx     context.Context
 	encoded []byte
+	isList  bool // it has several requests
 }
 
 func newRemote(options Options, log *logging.Logger) *remote {
@@ -108,24 +109,21 @@ func (r *remote) call(m method, body, result any) error {
 	if err != nil {
 		return err
 	}
-	return received.readSingle(result)
+	_, err = received.read(0, result)
+	return err
 }
 
-// callGranter is like call, for a settlement or an extension. It tries the endpoint that granted the reservation
+// sendToGranter is like send, for settlements and extensions. It tries the endpoint that granted their reservations
 // first. It skips the queue, because a flood would otherwise keep permits from returning.
-func (r *remote) callGranter(granter *endpoint, m method, body, result any) error {
-	encoded, err := encodeCall(m, body)
-	if err != nil {
-		return err
+func (r *remote) sendToGranter(calls []outgoingCall, granter *endpoint) (reply, error) {
+	encoded := make([][]byte, len(calls))
+	for i, call := range calls {
+		encoded[i] = call.encoded
 	}
 
 	i := slices.Index(r.endpoints, granter)
 	granterFirst := slices.Concat([]*endpoint{granter}, r.endpoints[:i], r.endpoints[i+1:])
-	received, err := r.exchange(granterFirst, [][]byte{encoded}, normalTraffic, time.Now())
-	if err != nil {
-		return err
-	}
-	return received.readSingle(result)
+	return r.exchange(granterFirst, encoded, normalTraffic, time.Now())
 }
 
 func (r *remote) close() {

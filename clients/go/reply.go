@@ -75,9 +75,3 @@ func (r reply) read(index int, result any) (answer, error) {
 	}
 	return a, nil
 }
-
-// readSingle unmarshals the result of a request that had one call.
-func (r reply) readSingle(result any) error {
-	_, err := r.read(0, result)
-	return err
-}

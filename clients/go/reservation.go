@@ -37,6 +37,7 @@ type Reservation struct {
 	startAt        time.Time     // the end of its Delay
 	extendInterval time.Duration // 0 if it needs no extensions
 	advice         advice        // only for Schedule
+	isProvisional  bool          // only for the first try of a guard
 
 	// The links to its client. They are always set if it has a hold.
 	runningJobs *syncset.Set[*Reservation] // Run registers it there, so that Client.Close can wait

@@ -1,10 +1,12 @@
 package tidegate
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"time"
 
+	"tidegate/internal/logging"
 	"tidegate/internal/millis"
 )
 
@@ -26,25 +28,39 @@ type settleBody struct {
 // A serviceHold is the units and permits that the service holds for a reservation. The mutex of its Reservation
 // guards it.
 type serviceHold struct {
-	remote    *remote
+	batcher   *batcher
 	pending   *pendingSettlements
+	log       *logging.Logger
+	requests  []Request
 	granter   *endpoint // later calls try it first
 	ref       holdRef
 	expiresAt time.Time // until then, a settlement is worth retrying
 	isLost    bool      // its answer never came, so it may not exist
 }
 
+func (c *Client) newServiceHold(requests []Request, granter *endpoint, ref holdRef) *serviceHold {
+	return &serviceHold{
+		batcher:   c.batcher,
+		pending:   c.pending,
+		log:       c.log,
+		requests:  requests,
+		granter:   granter,
+		ref:       ref,
+		expiresAt: time.Now().Add(millis.Duration(ref.TTLMs)),
+	}
+}
+
 // extend restarts the ttl, and reports whether the service still has the reservation.
 func (h *serviceHold) extend() (isHeld bool, err error) {
 	sentAt := time.Now()
-	if err := h.remote.callGranter(h.granter, methodExtend, h.ref, &isHeld); err != nil {
+	if err := h.call(methodExtend, h.ref, &isHeld); err != nil {
 		return false, err
 	}
 
 	if isHeld {
 		h.expiresAt = sentAt.Add(millis.Duration(h.ref.TTLMs))
 	} else {
-		h.remote.log.WarnThrottled(warnReservationGone)
+		h.log.WarnThrottled(warnReservationGone)
 	}
 	return isHeld, nil
 }
@@ -58,13 +74,15 @@ func (h *serviceHold) settle(settlement Settlement) (Receipt, error) {
 		return Receipt{Pending: isPending}, nil
 	}
 	if err == nil && receipt.foundNothing() {
-		h.remote.log.WarnThrottled(warnReservationGone)
+		h.log.WarnThrottled(warnReservationGone)
 	}
 	return receipt, err
 }
 
 // settleLater leaves a settlement to the background.
-func (h *serviceHold) settleLater(settlement Settlement) { h.pending.add(h, h.bodyOf(settlement)) }
+func (h *serviceHold) settleLater(settlement Settlement) {
+	h.pending.add(h, h.bodyOf(settlement))
+}
 
 func (h *serviceHold) bodyOf(settlement Settlement) settleBody {
 	if settlement.UsedEach != nil {
@@ -75,8 +93,22 @@ func (h *serviceHold) bodyOf(settlement Settlement) settleBody {
 
 func (h *serviceHold) sendSettlement(body settleBody) (Receipt, error) {
 	var receipt Receipt
-	err := h.remote.callGranter(h.granter, methodSettle, body, &receipt)
+	err := h.call(methodSettle, body, &receipt)
 	return receipt, err
+}
+
+// call sends a settlement or an extension together with concurrent ones, and unmarshals its result.
+func (h *serviceHold) call(m method, body, result any) error {
+	encoded, err := encodeCall(m, body)
+	if err != nil {
+		return err
+	}
+
+	outgoing := outgoingCall{ctx: context.Background(), encoded: encoded, isList: len(h.requests) > 1}
+	callTicket := h.batcher.add(outgoing, batchKind{policy: h.requests[0].Policy, granter: h.granter})
+	<-callTicket.done()
+	_, err = callTicket.read(result)
+	return err
 }
 
 // foundNothing reports whether the service no longer had the reservation.

@@ -67,11 +67,12 @@ type callBody struct {
 	Requests []callBody      `json:"requests,omitempty"`
 
 	// The options of particular methods.
-	ID           losslessString `json:"id,omitempty"`       // check, reserve, guard and refund
-	NewID        string         `json:"newId,omitempty"`    // reserve
-	TTL          string         `json:"ttl,omitempty"`      // reserve
-	Duration     string         `json:"duration,omitempty"` // block
-	Waiter       *waiterHint    `json:"waiter,omitempty"`   // reserve
+	ID           losslessString `json:"id,omitempty"`           // check, reserve, guard and refund
+	NewID        string         `json:"newId,omitempty"`        // reserve
+	TTL          string         `json:"ttl,omitempty"`          // reserve
+	Duration     string         `json:"duration,omitempty"`     // block
+	Waiter       *waiterHint    `json:"waiter,omitempty"`       // reserve
+	AwaitsPermit bool           `json:"awaitsPermit,omitempty"` // reserve
 	ResetOptions                // reset
 }
 
@@ -101,7 +102,7 @@ func (call decisionCall) body() callBody {
 			body.Requests = append(body.Requests, requestBody(request))
 		}
 	}
-	body.Waiter, body.NewID = call.hint, call.newID
+	body.Waiter, body.NewID, body.AwaitsPermit = call.hint, call.newID, call.awaitsPermit
 	if call.method == methodPeek {
 		return body
 	}

@@ -88,7 +88,7 @@ class AsyncClient:
 
     async def extend(self, reservation: Decision) -> bool:
         """See Client.extend()."""
-        return await self._async_core.settler.extend(reservation)
+        return await self._async_core.extend(reservation)
 
     async def usage(self, policy: str, key: Key, **choice: Unpack[Choice]) -> Usage:
         """See Client.usage()."""

@@ -58,11 +58,10 @@ def lacks_plan(catalog: Catalog | None, request: Json) -> bool:
     return policy is not None and request["plan"] not in policy.get("plans", {})
 
 
-def may_await_permit(catalog: Catalog | None, request: Json) -> bool:
-    """Return whether the service may delay its answer until a permit is free. Unknown limits count as yes."""
+def find_limits(catalog: Catalog | None, request: Json) -> list[Limit] | None:
+    """Return the limits of a request's policy and plan, or None if they are unknown or the request has its own."""
     if "limits" in request or not catalog:
-        return True
+        return None
 
     plans = catalog["limits"].get(request["policy"]) or catalog["limits"].get(catalog.get("defaultPolicy", ""), {})
-    limits = plans.get(request.get("plan", NO_PLAN))
-    return limits is None or any(map(has_permits, limits))
+    return plans.get(request.get("plan", NO_PLAN))

@@ -9,6 +9,7 @@ import os
 import re
 import time
 from collections.abc import Callable
+from functools import partial
 
 from ._catalog import lacks_plan
 from ._errors import OverloadError, TidegateError, UnavailableError
@@ -17,10 +18,11 @@ from ._fallback.local_hold import LocalHold
 from ._log import ThrottledLog
 from ._parsing import parse_decision
 from ._requests import Json, Used, format_duration, validate_cost, without_none
-from ._reservations.hold_slot import slot_of, with_hold
+from ._reservations.hold_slot import HoldSlot, slot_of, with_hold
 from ._reservations.keeper import Keeper
+from ._reservations.service_hold import ServiceHold
 from ._results import Decision, Settlement
-from ._transport.remote import Remote
+from ._transport.remote import Receive, Remote
 from ._waiting.job import Job, Steps
 from ._waiting.open_jobs import OpenJobs
 from ._waiting.queues import WaitQueues
@@ -55,14 +57,18 @@ class Core:
     def decide(self, method: str, body: Json) -> Decision:
         """Make a call that returns a decision. If the service does not answer, the fallback decides."""
         if method == "reserve":
-            body = _with_new_id(body)
-        try:
-            url, answer = self.remote.call(method, body)
-        except UnavailableError as error:
-            return self.fall_back(method, body, error)
-        return self.read_answer(body, url, answer)
+            body = with_new_id(body)
+        return self.finish_decision(method, body, partial(self.remote.call, method, body))
 
-    def read_answer(self, body: Json, url: str, answer: Json) -> Decision:
+    def finish_decision(self, method: str, body: Json, receive: Receive) -> Decision:
+        """Return the service's decision of a call, or that of the fallback if there is no answer."""
+        try:
+            url, answer = receive()
+        except UnavailableError as error:
+            return self._fall_back(method, body, error)
+        return self._read_answer(body, url, answer)
+
+    def _read_answer(self, body: Json, url: str, answer: Json) -> Decision:
         """Return the decision in an endpoint's answer. If it holds units or permits, keep them from expiring."""
         decision = parse_decision(answer)
         self._fallback.observe(self.remote.catalog, body, decision)
@@ -70,7 +76,7 @@ class Core:
             return with_hold(decision, self._keeper.keep(url, answer["result"]))
         return decision
 
-    def fall_back(self, method: str, body: Json, error: UnavailableError) -> Decision:
+    def _fall_back(self, method: str, body: Json, error: UnavailableError) -> Decision:
         """Decide a call that has failed with `error`."""
         is_overload = isinstance(error, OverloadError)
         if is_overload:
@@ -99,12 +105,21 @@ class Core:
 
     def settle(self, reservation: Decision, used: Used = None) -> Settlement:
         """Settle a reservation with the service, or with the fallback if that has granted it."""
+        slot = slot_of(reservation)
+        hold = self.begin_settlement(slot, used)
+        if isinstance(hold, Settlement):
+            return hold
+        fields = without_none(used=used)
+        send = partial(self.remote.call, "settle", hold.body | fields, hold.url)
+        return self.finish_settlement(slot, hold, fields, send)
+
+    def begin_settlement(self, slot: HoldSlot, used: Used) -> ServiceHold | Settlement:
+        """Return the hold whose settlement the caller must send, or the result if the service has no part in it."""
         costs = used if isinstance(used, list) else [used]
         for cost in costs:
             validate_cost("used", cost or 0)
 
         # Taking the hold out of its slot makes sure that only one caller settles it.
-        slot = slot_of(reservation)
         hold = slot.take()
         if hold is None:
             return Settlement(settled=False)
@@ -112,14 +127,23 @@ class Core:
             hold.settle(used)
             return Settlement(settled=True)
 
+        self._keeper.begin_settlement(hold)
+        return hold
+
+    def finish_settlement(self, slot: HoldSlot, hold: ServiceHold, fields: Json, receive: Receive) -> Settlement:
+        """Return the result of a settlement. If there is no answer, it is retried in the background."""
         try:
-            return self._keeper.settle(hold, without_none(used=used))
+            return self._keeper.finish_settlement(hold, fields, receive)
         except TidegateError:
-            # The end of the with block can still release the permits.
-            slot.put_back(hold)
+            self.reopen(slot, hold)
             raise
 
-    def settle_later(self, reservation: Decision, used: int | None = None) -> None:
+    def reopen(self, slot: HoldSlot, hold: ServiceHold) -> None:
+        """Undo begin_settlement() after a mistake, so that the end of the with block can still release the permits."""
+        self._keeper.reopen(hold)
+        slot.put_back(hold)
+
+    def settle_later(self, reservation: Decision, used: Used = None) -> None:
         """Like settle(), but leave the call to a background thread."""
         hold = slot_of(reservation).take()
         if isinstance(hold, LocalHold):
@@ -239,15 +263,15 @@ class Core:
 
     def _reserve_for_job(self, body: Json) -> Reply:
         """Like decide(), but keep the service's hints for waiting jobs."""
-        body = _with_new_id(body)
+        body = with_new_id(body)
         sent_at = time.monotonic()
         try:
             url, answer = self.remote.call("reserve", body)
         except UnavailableError as error:
-            return Reply(self.fall_back("reserve", body, error), sent_at)
-        return parse_reply(self.read_answer(body, url, answer), sent_at, answer["result"])
+            return Reply(self._fall_back("reserve", body, error), sent_at)
+        return parse_reply(self._read_answer(body, url, answer), sent_at, answer["result"])
 
 
-def _with_new_id(body: Json) -> Json:
+def with_new_id(body: Json) -> Json:
     """Give a reservation an id, unless it has one. With it, the client can settle even if the answer is lost."""
     return body if "id" in body else body | {"newId": os.urandom(12).hex()}

@@ -5,21 +5,23 @@ that nobody will use. Such a reservation is abandoned: its cost and its permits 
 """
 
 import asyncio
-from collections.abc import Callable
+import time
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
-from .._catalog import lacks_plan, may_await_permit
-from .._core import Core
+from .._catalog import find_limits, has_permits, lacks_plan
+from .._core import Core, with_new_id
 from .._errors import TidegateError
-from .._requests import Json
+from .._requests import Json, requests_in
 from .._results import Decision
 from .._transport.hot_keys import keys_of
 from .._waiting.job import Steps, advance
 from .batches import Batcher
 from .call_pool import CallPools, estimate_unbatched_bytes
+from .decision_call import DecisionCall, FirstTry, NoFreePermitError
 from .settler import Settler
 
 P = ParamSpec("P")
@@ -30,29 +32,44 @@ class AsyncCore:
     """Serves the tasks of any event loop in one process. It starts threads only when it is used."""
 
     def __init__(self, core: Core) -> None:
-        self.settler = Settler(core)
         self._core = core
         self._pools = CallPools()
-        self._batcher = Batcher(core, self._pools)
+        self._batcher = Batcher(core.remote, self._pools)
+        self.settler = Settler(core, self._batcher)
 
     def check(self, body: Json) -> asyncio.Future[Decision]:
         """Make a check, in one HTTP request with the concurrent checks of its policy."""
-        return self._batcher.add("check", body)
+        return self._batcher.add(DecisionCall(self._core, "check", body))
 
     async def decide(self, method: str, body: Json) -> Decision:
-        """See Core.decide()."""
-        return await self._result_or_abandon(self._submit(body, partial(self._core.decide, method, body)))
+        """Like check(), for any method of Core.decide()."""
+        if method == "reserve":
+            body = with_new_id(body)
+        return await self._decide_in_batch(DecisionCall(self._core, method, body))
 
     async def guard(self, body: Json) -> Decision:
-        """See Core.guard(). A call that may wait for a permit is sent alone, or it would delay its batch."""
-        if not may_await_permit(self._core.remote.catalog, body):
+        """See Core.guard().
+
+        A call that waits for a permit would delay its batch, but most find one free. So a first try reserves without
+        waiting, and only a request that lacks a permit calls again, alone.
+        """
+        limits = find_limits(self._core.remote.catalog, body)
+        if limits is not None:
+            needs_permit = any(map(has_permits, limits))
+            call = FirstTry(self._core, body) if needs_permit else DecisionCall(self._core, "guard", body)
             try:
-                return await self._result_or_abandon(self._batcher.add("guard", body))
+                return await self._decide_in_batch(call)
+            except NoFreePermitError:
+                pass
             except TidegateError:
                 # The response may have brought a catalog without the plan. Core.guard() handles that.
                 if not lacks_plan(self._core.remote.catalog, body):
                     raise
         return await self._result_or_abandon(self._submit(body, partial(self._core.guard, body)))
+
+    async def extend(self, reservation: Decision) -> bool:
+        """See Core.extend()."""
+        return await asyncio.wrap_future(self._pools.for_holds.submit_in_order(partial(self._core.extend, reservation)))
 
     async def wait_for_turn(self, body: Json, max_wait: float) -> Decision:
         """Wait until a job of schedule() is allowed or gives up. Its steps run in threads, and its pauses here."""
@@ -82,7 +99,15 @@ class AsyncCore:
         """See Core.close()."""
         # No further job may start while this waits for a thread.
         self._core.queues.close()
-        await asyncio.to_thread(self._core.close, timeout, caller=asyncio.current_task())
+        await asyncio.to_thread(self._close, timeout, caller=asyncio.current_task())
+
+    def _close(self, timeout: float, caller: object) -> None:
+        deadline = time.monotonic() + timeout
+        self.settler.wait(timeout)
+        self._core.close(deadline - time.monotonic(), caller)
+
+    def _decide_in_batch(self, call: DecisionCall) -> Awaitable[Decision]:
+        return self._result_or_abandon(self._batcher.add(call))
 
     async def _run_step(self, body: Json, steps: Steps) -> float | Decision:
         """Run the next step of a job in a thread. Return the pause after it, or the final decision."""
@@ -96,7 +121,7 @@ class AsyncCore:
 
     def _submit(self, body: Json, call: Callable[[], T]) -> Future[T]:
         """Start `call` in the pool for the keys of `body`."""
-        keys = keys_of(body)
+        keys = keys_of(requests_in(body))
         is_hot = self._pools.enter(keys)
         return self._pools.submit(call, estimate_unbatched_bytes(body), [keys], is_hot=is_hot)
 

@@ -46,6 +46,8 @@ class CallPools:
 
     def __init__(self) -> None:
         self.normal = CallPool()
+        # For settlements and extensions, so that a flood of other calls cannot keep permits from returning.
+        self.for_holds = CallPool()
         self._hot = CallPool()
         self._hot_keys = HotKeys()
 
@@ -86,7 +88,7 @@ class CallPool:
         self._bytes = 0
 
     def submit_in_order(self, work: Callable[[], T]) -> Future[T]:
-        """Queue work that is never shed. It starts in FIFO order, so it may wait for earlier work."""
+        """Queue work that is never shed. It starts in FIFO order."""
         return self._executor.submit(_run_queued, work, time.monotonic())
 
     def submit_or_shed(self, work: Callable[[], T], size: int) -> Future[T]:

@@ -4,7 +4,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass, field, replace
 
 from .._fallback.local_hold import LocalHold
-from .._results import Decision, Settlement
+from .._results import Decision
 from .service_hold import ServiceHold
 
 Hold = ServiceHold | LocalHold
@@ -16,8 +16,8 @@ class HoldSlot:
 
     _holds: list[Hold] = field(default_factory=list)
     """One hold at most. It is a list because pop() is atomic."""
-    async_settlements: list[Future[Settlement]] = field(default_factory=list)
-    """The settlements that asyncio tasks have started, in order."""
+    async_settlement: Future[None] | None = None
+    """Set while the settlement of an asyncio task is in flight. It is done when that has ended."""
 
     def peek(self) -> Hold | None:
         """Return the hold, or None if it was taken."""

@@ -4,7 +4,7 @@ A background thread extends each open reservation before it expires, and retries
 client's record of such a reservation is called a hold. It is in one of three states:
 
 - Open: it is in the timetable without a `settlement`. The thread extends it whenever it is due.
-- Settling: settle() has taken it out of the timetable, and its caller sends the settlement.
+- Settling: begin_settlement() has taken it out of the timetable, and its caller sends the settlement.
 - Pending: it is in the timetable with a `settlement`, which the thread sends until it is answered or has expired.
 """
 
@@ -12,13 +12,14 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 from .._errors import TidegateError, UnavailableError
 from .._log import ThrottledLog
 from .._parsing import parse_crossings
 from .._requests import Json
 from .._results import Settlement
-from .._transport.remote import Remote
+from .._transport.remote import Receive, Remote
 from .exit_hooks import close_at_exit, hook_into_multiprocessing
 from .service_hold import ServiceHold
 from .timetable import Timetable
@@ -76,21 +77,26 @@ class Keeper:
         hold.expires_at = sent_at + hold.ttl
         return True
 
-    def settle(self, hold: ServiceHold, fields: Json) -> Settlement:
-        """Send a settlement now. The hold becomes pending if there is no answer, and open again if it is rejected."""
+    def begin_settlement(self, hold: ServiceHold) -> None:
+        """Stop extending a hold, whose settlement the caller is about to send."""
         self._timetable.discard(hold)
+
+    def finish_settlement(self, hold: ServiceHold, fields: Json, receive: Receive) -> Settlement:
+        """Return the result of a settlement. The hold becomes pending if there is no answer."""
         try:
-            return self._send_settlement(hold, fields)
+            return self._read_settlement(hold, fields, receive)
         except UnavailableError:
             is_pending = self._queue_retry(hold, fields)
             return Settlement(settled=False, pending=is_pending)
         except TidegateError:
-            # The service has rejected the settlement, so the reservation is still open.
-            self._schedule(hold, 0)
-            raise
+            raise  # a mistake, which no retry would mend
         except BaseException as error:
             self._retry_interrupted(hold, fields, error)
             raise
+
+    def reopen(self, hold: ServiceHold) -> None:
+        """Extend a hold again, after its settlement was rejected."""
+        self._schedule(hold, 0)
 
     def settle_later(self, hold: ServiceHold, fields: Json) -> None:
         """Let the thread settle. This takes no lock, so the garbage collector may call it."""
@@ -105,7 +111,10 @@ class Keeper:
                 self._make_due_call(hold)
 
     def _send_settlement(self, hold: ServiceHold, fields: Json) -> Settlement:
-        _, answer = self._remote.call("settle", hold.body | fields, hold.url)
+        return self._read_settlement(hold, fields, partial(self._remote.call, "settle", hold.body | fields, hold.url))
+
+    def _read_settlement(self, hold: ServiceHold, fields: Json, receive: Receive) -> Settlement:
+        _, answer = receive()
         result = answer["result"]
         self._on_settled()
 

@@ -61,7 +61,7 @@ class Timetable:
         Return None if another thread has already removed it, or has replaced its settlement.
         """
         with self._lock:
-            # A failed settle() writes the settlement and then its size, so they are read in the opposite order.
+            # A failed attempt writes the settlement and then its size, so they are read in the opposite order.
             pending_bytes = hold.pending_bytes
             if hold not in self._holds or hold.settlement is not settlement:
                 return None

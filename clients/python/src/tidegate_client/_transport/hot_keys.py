@@ -3,14 +3,14 @@
 import threading
 from collections.abc import Hashable
 
-from .._requests import Json, requests_in
+from .._requests import Json
 
 MAX_NORMAL_CALLS = 16
 
 
-def keys_of(body: Json) -> Hashable:
+def keys_of(requests: list[Json]) -> Hashable:
     """Identify the keys of a call. A list counts as one, so a key that all callers share does not make all hot."""
-    return tuple([(request["policy"], request["key"]) for request in requests_in(body)])
+    return tuple([(request["policy"], request["key"]) for request in requests])
 
 
 class HotKeys:

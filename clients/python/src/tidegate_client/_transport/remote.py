@@ -15,6 +15,7 @@ A failed attempt has one of three results:
 All instants are readings of the monotonic clock, in seconds.
 """
 
+from collections.abc import Callable
 from functools import partial
 from http.client import HTTPException
 from ssl import SSLContext
@@ -23,7 +24,7 @@ from time import monotonic
 from .._catalog import Catalog
 from .._errors import OverloadError, TidegateError, UnavailableError
 from .._log import log
-from .._requests import Json
+from .._requests import Json, requests_in
 from .call_queue import CallQueue
 from .connections import Connections, NotSentError
 from .endpoint import Endpoint
@@ -32,6 +33,9 @@ from .load import Batch, LoadMonitor
 from .protocol import UnauthorizedError, decode_response, encode_batch, encode_call, raise_for_problem
 from .queue_time import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, queued
 from .response import Deadline
+
+Receive = Callable[[], tuple[str, Json]]
+"""Returns or raises like Remote.call(). It makes the call, or has the outcome of a call that was part of a batch."""
 
 FIRST_CALL_SECONDS = 1
 """The minimum timeout of the first call to an endpoint, which must also connect."""
@@ -78,7 +82,7 @@ class Remote:
         """Send one call. Return the URL that answered, and its answer. See send()."""
         calls = [encode_call(method, body)]
         # A settlement or an extension names no key, so these calls are counted together.
-        keys = None if granted_by else keys_of(body)
+        keys = None if granted_by else keys_of(requests_in(body))
         is_hot = self._hot_keys.enter(keys)
         try:
             url, (answer,) = self.send(calls, granted_by=granted_by, is_hot=is_hot, method=method)
