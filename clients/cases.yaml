@@ -22,7 +22,7 @@
 #   finish, cancel                job -> {}
 #   close                         timeoutMs -> {}, at once
 #   closed                        no fields -> whether closing has ended, as closed
-#   burst                         policy, key, count; optionally others -> allowed
+#   burst                         policy, key, count; optionally others, reserves -> allowed
 #   ping                          no fields -> {}
 #   warnings                      no fields -> their count since open, without those about overload
 #   serve                         policy; optionally cost, plan, trustProxy, ipv6Prefix, inner -> the port of an
@@ -32,6 +32,7 @@
 # - `open` replaces the previous client. `settle` and `extend` apply to the last reservation.
 # - The work of a scheduled job lasts until `finish`. After `cancel`, the job ends with an error that contains "cancel".
 # - `burst` makes `count` checks at the same time. Of these, `others` have a key of their own, and are evenly spread.
+#   With `reserves`, each is a reservation instead, which is settled at once.
 # - `serve` starts an application behind the middleware, and `inner` is the policy of a second middleware. The route `/`
 #   returns the key of the decision, and `/fail` fails. `/hold` begins its body, and the step `release` ends it.
 #
@@ -40,7 +41,7 @@
 #   service                       changes the state of the service
 #   get                           sends a request to the application
 #   keys                          tests the keys that result from X-Forwarded-For
-#   calls                         counts the checks that have reached counted
+#   calls                         counts the HTTP requests that have reached counted, except for a named driver
 #   sent                          returns the body of a method's last call to counted, optionally one having a word
 #   seen                          returns whether counted has had a call, a probe or a connection reset since the last
 #                                 service step
@@ -590,6 +591,14 @@ cases:
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - { burst: { policy: api, count: 2000, others: 50 }, expect: { allowed: 50 } }
     - { warnings: {}, expect: { count: 0 } }
+
+  concurrent reservations share requests, and so do their settlements:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - { burst: { policy: jobs, count: 32, others: 32, reserves: true }, expect: { allowed: 32 } }
+    # There are 64 calls. Go batches by time, so its count varies. Python's blocking client sends each call alone.
+    - calls: { atMost: 16, except: python-wsgi }
+    - { burst: { policy: jobs, count: 32, others: 32, reserves: true }, expect: { allowed: 32 } }
 
   large calls at the same time do not exceed the size of a request:
     - open: {}

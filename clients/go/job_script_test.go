@@ -58,16 +58,13 @@ func withJobs(t *testing.T, count int, test func(*testing.T, *jobScript)) {
 	})
 }
 
-// serve returns the result of a request's only call. For a reserve, it blocks until the test has given one.
-func (s *jobScript) serve(body []byte) string {
-	var batch struct {
-		Calls []struct {
-			Method method
-			Body   struct{ Waiter waiterHint }
-		}
+// serve returns the result of a call. For a reserve, it blocks until the test has given one.
+func (s *jobScript) serve(encoded []byte) string {
+	var call struct {
+		Method method
+		Body   struct{ Waiter waiterHint }
 	}
-	_ = json.Unmarshal(body, &batch)
-	call := batch.Calls[0]
+	_ = json.Unmarshal(encoded, &call)
 
 	if call.Method == methodSettle {
 		s.mu.Lock()

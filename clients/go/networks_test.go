@@ -6,11 +6,13 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -18,9 +20,9 @@ import (
 	"tidegate/internal/assert"
 )
 
-// serveOverPipes connects a client to serve, through a new connection in memory for each request. Each request must
-// have one call. serve gets the body of the request, and returns the result of that call, such as `{"allowed":true}`.
-func serveOverPipes(client *Client, serve func(body []byte) string) {
+// serveOverPipes connects a client to serve, through a new connection in memory for each request. serve gets the
+// JSON of each call in turn, and returns its result, such as `{"allowed":true}`.
+func serveOverPipes(client *Client, serve func(call []byte) string) {
 	handle := func(conn net.Conn) {
 		defer conn.Close()
 		request, err := http.ReadRequest(bufio.NewReader(conn))
@@ -28,7 +30,14 @@ func serveOverPipes(client *Client, serve func(body []byte) string) {
 			return
 		}
 		body, _ := io.ReadAll(request.Body)
-		fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\n\r\n"+`{"answers":[{"result":%s}]}`, serve(body))
+		var batch struct{ Calls []json.RawMessage }
+		_ = json.Unmarshal(body, &batch)
+
+		var answers []string
+		for _, call := range batch.Calls {
+			answers = append(answers, `{"result":`+serve(call)+`}`)
+		}
+		fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\n\r\n"+`{"answers":[%s]}`, strings.Join(answers, ","))
 	}
 
 	client.remote.transport.DialContext = func(context.Context, string, string) (net.Conn, error) {

@@ -96,7 +96,8 @@ async function verifyClients(
 function startContenders(language: Language, urls: readonly string[], policy: keyof typeof LIMITS) {
   const driver = startDriver(DRIVERS[language], [...urls, policy, String(LIMITS[policy])]);
   return {
-    run: (name: string, inFlight: number, ms: number) => driver.ask<Slice>(`${name} ${inFlight} ${ms}`),
+    run: (name: string, inFlight: number, ms: number) =>
+      driver.ask<Slice>(`${name} ${inFlight} ${ms}`),
     check: (name: string) => driver.ask<boolean>(`${name} 0 0`),
     [Symbol.dispose]: driver[Symbol.dispose],
   };

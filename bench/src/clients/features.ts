@@ -68,7 +68,13 @@ export async function measureClientFeatures(effort: Effort): Promise<ClientFeatu
     for (const { input, inFlight } of LOADS) {
       const times = await measureFeatures(driver, inFlight, effort);
       for (const [index, { feature }] of FEATURES.entries()) {
-        rows.push({ feature, via, input, microseconds: times[index]!, plainMicroseconds: times[0]! });
+        rows.push({
+          feature,
+          via,
+          input,
+          microseconds: times[index]!,
+          plainMicroseconds: times[0]!,
+        });
       }
     }
   }
@@ -108,9 +114,12 @@ async function measureFeatures(
   const times = FEATURES.map((): number[] => []);
   for (let round = 0; round < rounds; round += 1) {
     for (const [index, { policy }] of FEATURES.entries()) {
-      const { cpuUs, requests, denied } = await driver.ask<Slice>(`${policy} ${inFlight} ${sliceMs}`);
+      const { cpuUs, requests, denied } = await driver.ask<Slice>(
+        `${policy} ${inFlight} ${sliceMs}`,
+      );
       const expected = policy === "denial" ? requests : 0;
-      if (denied !== expected) throw new Error(`"${policy}" denied ${denied} of ${requests} requests`);
+      if (denied !== expected)
+        throw new Error(`"${policy}" denied ${denied} of ${requests} requests`);
       times[index]!.push(cpuUs / requests);
     }
   }

@@ -208,7 +208,12 @@ async function assertKeys(client: ClientRun, keyByForwardedFor: Fields): Promise
   return {};
 }
 
-function assertRequestCount(client: ClientRun, { atMost, plusEachSecond }: Fields): Fields {
+function assertRequestCount(
+  client: ClientRun,
+  { atMost, plusEachSecond = 0, except }: Fields,
+): Fields {
+  if (client.driver.name === except) return {};
+
   const count = bodiesSentBy(client).length;
   const seconds = (performance.now() - client.startedMs) / 1_000;
   const max = Number(atMost) + Number(plusEachSecond) * seconds;

@@ -166,14 +166,27 @@ class Driver(logging.Handler):
     async def do_finish(self, job):
         self.jobs[job]["finished"].set()
 
-    async def do_burst(self, count, key, others=0, **request):
-        """Sends `count` checks at once. `others` of them, evenly spread, have keys of their own."""
+    async def do_burst(self, count, key, others=0, reserves=False, **request):
+        """Sends `count` checks or reservations at once. `others` of them, evenly spread, have keys of their own."""
         keys = [f"{key}{at}" if others and (at + 1) % (count // others) == 0 else key for at in range(count)]
+
+        def decide(name):
+            if not reserves:
+                return self.client.check(key=name, **request)
+            with self.client.reserve(key=name, **request) as reservation:
+                return reservation
+
+        async def async_decide(name):
+            if not reserves:
+                return await self.client.check(key=name, **request)
+            async with self.client.reserve(key=name, **request) as reservation:
+                return reservation
+
         if IS_BLOCKING:
             with ThreadPoolExecutor(200) as threads:
-                decisions = list(threads.map(lambda name: self.client.check(key=name, **request), keys))
+                decisions = list(threads.map(decide, keys))
         else:
-            decisions = await asyncio.gather(*(self.client.check(key=name, **request) for name in keys))
+            decisions = await asyncio.gather(*map(async_decide, keys))
         return {"allowed": sum(decision.allowed for decision in decisions)}
 
     async def do_warnings(self):

@@ -118,12 +118,19 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   },
   closed: async () => ({ closed: isClosed }),
 
-  /** Sends `count` checks at once. `others` of them, evenly spread, have keys of their own. */
-  async burst({ count, others = 0, ...request }) {
+  /** Sends `count` checks or reservations at once. `others` of them, evenly spread, have keys of their own. */
+  async burst({ count, others = 0, reserves = false, ...request }) {
     const keyOf = (at: number) =>
       others > 0 && (at + 1) % (count / others) === 0 ? request.key + at : request.key;
+    const decide = async (key: string) => {
+      if (!reserves) return client.check({ ...request, key });
+
+      const granted = await client.reserve({ ...request, key });
+      await client.settle(granted);
+      return granted;
+    };
     const decisions = await Promise.all(
-      Array.from({ length: count }, (_, at) => client.check({ ...request, key: keyOf(at) })),
+      Array.from({ length: count }, (_, at) => decide(keyOf(at))),
     );
     return { allowed: decisions.filter(({ allowed }) => allowed).length };
   },

@@ -1,4 +1,4 @@
-"""The AsyncClient sends the checks of one tick of the event loop as a batch, in one HTTP request.
+"""The AsyncClient sends the calls of one tick of the event loop as a batch, in one HTTP request.
 
 A pool of 64 threads sends the batches, but only 64 calls may be in flight, so further batches queue. A call that
 queues for too long is denied with the source "overload". The source "local" means that the service decided.
@@ -52,9 +52,13 @@ class Batches(unittest.IsolatedAsyncioTestCase):
     def check(self, key="", **fields):
         return asyncio.create_task(self.client.check("api", self.id() + key, **fields))
 
-    def guard(self, policy):
+    def guard(self, policy, key=""):
         """Starts the call that a middleware makes for a request."""
-        return asyncio.create_task(self.client._async_core.guard({"policy": policy, "key": self.id()}))
+        return asyncio.create_task(self.client._async_core.guard({"policy": policy, "key": self.id() + key}))
+
+    async def assert_permit_is_free(self, key=""):
+        decision = await self.client.peek("jobs", self.id() + key)
+        self.assertEqual((decision.allowed, decision.source), (True, "local"))
 
     def cancel_in_flight(self, task):
         self.before_answer = lambda: task.get_loop().call_soon_threadsafe(task.cancel)
@@ -110,8 +114,11 @@ class Batches(unittest.IsolatedAsyncioTestCase):
                 may_answer.wait()
             return post(endpoint, data, *rest)
 
+        # A list is never batched.
+        shared = {"policy": "llm", "key": self.id(), "cost": {"tokens": 1}}
+
         async def reserve(key):
-            async with self.client.reserve("api", self.id() + key) as reservation:
+            async with self.client.reserve([{"policy": "api", "key": self.id() + key}, shared]) as reservation:
                 return reservation.source
 
         self.remote._post = stall
@@ -201,11 +208,77 @@ class Batches(unittest.IsolatedAsyncioTestCase):
 
         self.assertEqual(allowed, [True, True, False, False])
 
-    async def test_a_middleware_shares_a_request_within_a_policy_without_permits(self):
-        # The two calls of "jobs" take permits, so each goes alone.
-        await asyncio.gather(*(self.guard(policy) for policy in ["api", "queue", "jobs"] * 2))
+    async def test_a_middleware_shares_a_request_within_a_policy(self):
+        await asyncio.gather(*(self.guard(policy, key) for policy in ["api", "queue", "jobs"] for key in "ab"))
 
-        self.assertEqual(sorted(self.batch_sizes), [1, 1, 2, 2])
+        self.assertEqual(self.batch_sizes, [2, 2, 2])
+
+    async def test_only_a_request_that_lacks_a_permit_waits_for_one(self):
+        decisions = await asyncio.gather(*(self.guard("jobs", key) for key in "aab"))
+
+        self.assertEqual([bool(decision) for decision in decisions], [True, False, True])
+        self.assertEqual(self.batch_sizes, [3, 1])
+
+    async def test_a_permit_that_returns_after_the_first_try_is_taken(self):
+        holder = await self.guard("jobs")
+
+        def release():
+            self.before_answer = lambda: None
+            self.client._sync.settle(holder)
+
+        self.before_answer = release
+
+        self.assertTrue(await self.guard("jobs"))
+
+    async def test_settlements_share_a_request_and_a_mistake_affects_only_its_caller(self):
+        wrong, *others = await asyncio.gather(*(self.guard("jobs", str(number)) for number in range(BATCH_SIZE)))
+
+        settling = self.client.settle(wrong, [1, 1]), *map(self.client.settle, others)
+        error, *settlements = await asyncio.gather(*settling, return_exceptions=True)
+
+        self.assertIs(type(error), TidegateError)
+        self.assertEqual({settlement.settled for settlement in settlements}, {True})
+        self.assertEqual(self.batch_sizes[:2], [BATCH_SIZE, BATCH_SIZE])
+        self.assertTrue(await self.client.settle(wrong))
+
+    async def test_a_wrong_settlement_of_a_cancelled_task_still_releases_its_permit(self):
+        async def work():
+            async with self.client.reserve("jobs", self.id()) as reservation:
+                asyncio.current_task().cancel()
+                await self.client.settle(reservation, [1, 1])
+
+        await asyncio.wait([asyncio.create_task(work())])
+
+        await self.assert_permit_is_free()
+
+    async def test_close_waits_for_the_settlement_of_a_cancelled_task(self):
+        settling = asyncio.create_task(self.client.settle(await self.guard("jobs")))
+        await asyncio.sleep(0)
+        settling.cancel()
+
+        await self.client.close()
+
+        await self.assert_permit_is_free()
+
+    async def test_the_permits_of_a_lost_batch_are_released(self):
+        self.before_answer = mock.Mock(side_effect=OSError("cut"))
+        reservations = await asyncio.gather(*(self.guard("jobs", key) for key in "ab"))
+        self.before_answer = lambda: None
+
+        await asyncio.gather(*map(self.client.settle, reservations))
+        await self.client.close()
+
+        for key in "ab":
+            await self.assert_permit_is_free(key)
+
+    async def test_a_cancelled_request_releases_its_permit(self):
+        cancelled, patient = self.guard("jobs"), self.guard("jobs", "patient")
+        self.cancel_in_flight(cancelled)
+
+        self.assertTrue(await patient)
+
+        async with self.client.schedule("jobs", self.id(), max_wait=30) as turn:
+            self.assertTrue(turn)
 
     async def test_a_cancelled_request_releases_a_permit_that_the_catalog_lacks(self):
         # The client now believes that the policy has no concurrency limit.

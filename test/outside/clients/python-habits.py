@@ -367,6 +367,8 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
 
         for key in "before the block", "in the block":
             task = asyncio.create_task(work(key))
+            # The call is collected in one tick, and sent in the next.
+            await asyncio.sleep(0)
             await (entered.wait() if key == "in the block" else asyncio.sleep(0))
             # Waits until the permit is taken.
             while Calls.client.peek("jobs", key):

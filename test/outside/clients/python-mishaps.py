@@ -20,7 +20,7 @@ import time
 import unittest
 from unittest import mock
 
-from tidegate_client import AsyncClient, Client, TidegateError, _core
+from tidegate_client import AsyncClient, Client, TidegateError
 from tidegate_client._aio.batches import MAX_CALLS
 from tidegate_client._transport.call_queue import MAX_IN_FLIGHT
 
@@ -186,7 +186,7 @@ class Mishaps(unittest.TestCase):
         async def work():
             async with victim.schedule("jobs", "dropped"):
                 # Python closes a collected task with GeneratorExit, perhaps when no thread can be started.
-                victim._async_core.settler._pool._executor.shutdown()
+                victim._async_core._pools.for_holds._executor.shutdown()
                 raise GeneratorExit
 
         async def drop():
@@ -249,17 +249,19 @@ class Mishaps(unittest.TestCase):
     def test_the_settlement_of_a_cancelled_task_is_charged(self):
         victim = AsyncClient(URL, timeout=20)
 
+        post = victim._core.remote._post
+
         # The settlement with the real cost is slow. The one at the end of the block must not overtake it.
-        def slowly(reservation, used, **options):
-            time.sleep(0.2 if used else 0)
-            return _core.Core.settle(victim._core, reservation, used, **options)
+        def slowly(endpoint, data, *rest):
+            time.sleep(0.2 if '"used"' in data else 0)
+            return post(endpoint, data, *rest)
 
         async def work():
             async with victim.reserve("llm", "cancelled", cost={"tokens": 1}) as reservation:
                 asyncio.current_task().cancel()
                 await victim.settle(reservation, {"tokens": 30})
 
-        victim._core.settle = slowly
+        victim._core.remote._post = slowly
 
         self.assertRaises(asyncio.CancelledError, asyncio.run, work())
         self.assertEqual(client.usage("llm", "cancelled").limits[0].used, 30)

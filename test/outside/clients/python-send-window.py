@@ -31,6 +31,7 @@ class SendWindow(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
         self.client = AsyncClient("http://unused")
         self.client._core.remote.call = self.fake_service
+        self.client._core.remote.send = lambda calls, **_: ("", [{"result": {"settled": True}}] * len(calls))
         # For each call in flight, the queue from which it takes its answer.
         self.in_flight = []
         # The numbers of the jobs that got their turn.

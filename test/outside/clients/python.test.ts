@@ -75,7 +75,7 @@ describe("the Python client", { concurrent: true }, () => {
   test("keeps limits apart in a full fallback, and ends its stale counts", () =>
     runTestFile("python-fallback.py"));
 
-  test("sends concurrent checks together", () => runTestFile("python-batches.py"));
+  test("sends concurrent calls together", () => runTestFile("python-batches.py"));
 
   test("keeps the order and the permits of jobs that call at once", () =>
     runTestFile("python-send-window.py"));

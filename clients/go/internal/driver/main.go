@@ -157,13 +157,22 @@ func (d *driver) burst(ctx context.Context, s step) int64 {
 			request.Key += fmt.Sprint(i)
 		}
 		group.Go(func() {
-			if must(d.client.Check(ctx, request)).Allowed {
+			if d.isAllowed(ctx, request, s.Reserves) {
 				allowed.Add(1)
 			}
 		})
 	}
 	group.Wait()
 	return allowed.Load()
+}
+
+func (d *driver) isAllowed(ctx context.Context, request tidegate.Request, reserves bool) bool {
+	if !reserves {
+		return must(d.client.Check(ctx, request)).Allowed
+	}
+	reservation := must(d.client.Reserve(ctx, request))
+	must(reservation.Settle(tidegate.Settlement{}))
+	return reservation.Allowed
 }
 
 // panicOnError is for errors that no case expects.

@@ -35,8 +35,9 @@ type step struct {
 	MaxWaitMs *milliseconds // nil waits for ever
 
 	// For burst.
-	Count  int // the number of checks
-	Others int // how many of them have a key of their own
+	Count    int  // the number of checks
+	Others   int  // how many of them have a key of their own
+	Reserves bool // each is a reservation instead, which is settled at once
 
 	// For serve.
 	Inner      string // the policy of a second middleware

@@ -4,7 +4,6 @@ package testservice
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"log/slog"
 	"net/http"
@@ -87,7 +86,7 @@ func (s *Service) forward(w http.ResponseWriter, r *http.Request) {
 		hook()
 	default:
 	}
-	if isSettlement(body) {
+	for range countSettlements(body) {
 		select {
 		case s.settlements <- struct{}{}:
 		default:
@@ -96,7 +95,4 @@ func (s *Service) forward(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(w, response.Body)
 }
 
-func isSettlement(body []byte) bool {
-	var batch struct{ Calls []struct{ Method string } }
-	return json.Unmarshal(body, &batch) == nil && len(batch.Calls) == 1 && batch.Calls[0].Method == "settle"
-}
+func countSettlements(body []byte) int { return bytes.Count(body, []byte(`"method":"settle"`)) }
