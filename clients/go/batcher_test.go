@@ -189,7 +189,7 @@ func TestThePermitsOfALostBatchAreReleased(t *testing.T) {
 		network.losesResponses = true
 		reserveAll(t, client, requests...)
 		network.losesResponses = false
-		client.Close(t.Context())
+		time.Sleep(time.Minute) // the settlements are sent in the background
 
 		for _, request := range requests {
 			assertPermitIsFree(t, client, request)

@@ -8,17 +8,17 @@ import time
 from collections import Counter
 
 from tidegate_client import AsyncClient
-from tidegate_client.asgi import RateLimitMiddleware
+from tidegate_client.asgi import App, Message, RateLimitMiddleware, Receive, Scope, Send
 
 client = AsyncClient(sys.argv[1], timeout=30)
 user_keys = itertools.cycle(f"python:{number}" for number in range(100))
 
 
-def limit(app, policy):
+def limit(app: App, policy: str) -> App:
     return RateLimitMiddleware(app, client=client, policy=policy, key=lambda scope: scope["user"])
 
 
-async def respond(scope, _receive, send):
+async def respond(scope: Scope, _receive: Receive, send: Send) -> None:
     source = scope["state"]["rate_limit"].source
     if source != "local":
         raise RuntimeError(f"Tidegate answered from the source {source}")
@@ -26,18 +26,22 @@ async def respond(scope, _receive, send):
     await send({"type": "http.response.body", "body": b""})
 
 
-async def request(app, key, statuses):
-    async def send(message):
+async def receive_nothing() -> Message:
+    return {"type": "http.request"}
+
+
+async def request(app: App, key: str, statuses: Counter[int]) -> None:
+    async def send(message: Message) -> None:
         if "status" in message:
             statuses[message["status"]] += 1
 
-    await app({"type": "http", "headers": [], "client": ("127.0.0.1", 1), "user": key}, None, send)
+    await app({"type": "http", "headers": [], "client": ("127.0.0.1", 1), "user": key}, receive_nothing, send)
 
 
-async def run_trial(policy):
-    statuses = Counter()
+async def run_trial(policy: str) -> int:
+    statuses = Counter[int]()
 
-    async def repeat_request(scope, receive, send):
+    async def repeat_request(scope: Scope, receive: Receive, send: Send) -> None:
         await respond(scope, receive, send)
         await request(app, "python:trial", statuses)
 
@@ -46,11 +50,11 @@ async def run_trial(policy):
     return statuses[200]
 
 
-async def measure(policy, in_flight, seconds):
-    app, statuses = limit(respond, policy), Counter()
+async def measure(policy: str, in_flight: int, seconds: float) -> dict[str, float]:
+    app, statuses = limit(respond, policy), Counter[int]()
     before, end = time.process_time(), time.monotonic() + seconds
 
-    async def work():
+    async def work() -> None:
         while time.monotonic() < end:
             await request(app, next(user_keys), statuses)
 

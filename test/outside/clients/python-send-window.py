@@ -14,7 +14,8 @@ import unittest
 from tidegate_client import AsyncClient, TidegateError
 
 DECISION = {"policy": "mail", "key": "smtp", "source": "local", "limitName": "mail", "limit": 500, "remaining": 0}
-PERMIT = DECISION | {"allowed": True, "retryAfterMs": 0, "id": "a", "requests": [], "ttlMs": 600_000, "permitTtlMs": 0}
+HOLD = {"id": "a", "requests": [{"policy": "mail", "key": "smtp"}], "ttlMs": 600_000, "permitTtlMs": 0}
+PERMIT = DECISION | HOLD | {"allowed": True, "retryAfterMs": 0}
 PERMIT_WITH_ROOM = PERMIT | {"room": [{"jobs": 256, "gapUs": 0}]}
 DENIAL = DECISION | {"allowed": False, "retryAfterMs": 60_000}
 

@@ -64,7 +64,7 @@ class AsyncClient:
     def reserve(
         self, policy: Requests, key: Key | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractAsyncContextManager[Decision]:
-        """See Client.reserve()."""
+        """See Client.reserve(). Concurrent reservations of a policy share a request, and so do their settlements."""
         body = build_body(policy, key, fields) | without_none(ttl=format_duration(ttl))
         # The core is looked up on entry, because a decorator may be built before a fork.
         return self._reserving(lambda: self._async_core.decide("reserve", body))
