@@ -81,7 +81,7 @@ export async function measureClientFeatures(effort: Effort): Promise<ClientFeatu
   return rows;
 }
 
-/** Throws unless each limit allows exactly its size. In a second trial, the units are spent, and the permits are back. */
+/** Throws unless each limit allows exactly its size. In a second trial, units are spent, and permits are back. */
 async function verifyMiddleware(via: string, driver: Driver): Promise<void> {
   for (const [policy, expected] of [
     ["denial", TRIAL_LIMIT],
