@@ -64,7 +64,7 @@ class AsyncClient:
     def reserve(
         self, policy: Requests, key: Key | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractAsyncContextManager[Decision]:
-        """See Client.reserve()."""
+        """See Client.reserve(). Concurrent reservations of a policy share a request, and so do their settlements."""
         body = build_body(policy, key, fields) | without_none(ttl=format_duration(ttl))
         # The core is looked up on entry, because a decorator may be built before a fork.
         return self._reserving(lambda: self._async_core.decide("reserve", body))
@@ -88,7 +88,7 @@ class AsyncClient:
 
     async def extend(self, reservation: Decision) -> bool:
         """See Client.extend()."""
-        return await self._async_core.settler.extend(reservation)
+        return await self._async_core.extend(reservation)
 
     async def usage(self, policy: str, key: Key, **choice: Unpack[Choice]) -> Usage:
         """See Client.usage()."""
