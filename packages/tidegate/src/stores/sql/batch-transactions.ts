@@ -6,6 +6,7 @@ import { afterSteps } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import type { RowBatch } from "../rows/row-batch.ts";
 import type { RowChange } from "../rows/row-calls.ts";
+import type { SentBatch } from "./batch-queue.ts";
 import { DataMark } from "./data-mark.ts";
 import { type DurabilityWarnings, mustOutlastCrash } from "./durability.ts";
 import type { LockContention } from "./lock-contention.ts";
@@ -62,15 +63,10 @@ export class BatchTransactions {
   }
 
   /**
-   * Returns the results after the commit. Both instants are on the steady clock.
-   * @param waitingSince when the oldest call was queued. If undefined, any wait for a lock is as short as possible.
+   * Returns the results after the commit.
    * @throws TOO_LATE after TRANSACTION_MS, or the error of the database.
    */
-  async run(
-    batch: RowBatch,
-    startedAt: number,
-    waitingSince: number | undefined,
-  ): Promise<BatchResults> {
+  async run({ batch, calls, isFull, startedAt }: SentBatch): Promise<BatchResults> {
     const { written } = batch;
     const hasDurableCall = batch.calls.some(mustOutlastCrash);
     const isMarkDue = written.length > 0 && this.#mark.isDue(startedAt, { hasDurableCall });
@@ -82,7 +78,8 @@ export class BatchTransactions {
       names: [...batch.names, ...markRows],
       toLock: [...written, ...markRows],
       awaited: written.filter((name) => this.#contention.isAwaited(name)),
-      ageMs: waitingSince === undefined ? 0 : this.#contention.ageMs(waitingSince, startedAt),
+      ageMs: this.#contention.ageMs(calls[0]!.since, startedAt),
+      hasBacklog: isFull,
       // A mark must survive a crash, or its loss would cause a warning although all quotas are intact.
       isDurable: hasDurableCall || isMarkDue,
       isOver: false,

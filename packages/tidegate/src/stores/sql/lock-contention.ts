@@ -1,6 +1,6 @@
 // Tracks the rows for which this node competes with others. A transaction skips the rows that another node has locked,
 // and their calls are postponed. If we only tried again, a busier node might hold the lock every time. So the next
-// transaction briefly waits for these rows in the database's own queue, which gives each node a turn.
+// transaction briefly waits for these rows in the database, where the longest wait wins; see postgres-waits.ts.
 //
 // A wait delays all calls of its batch, so we stop waiting for rows in three cases:
 // - a row is stuck: one transaction keeps it locked, and no wait will help;

@@ -20,6 +20,7 @@ import {
   READ_CLOCK,
   ROLLBACK,
 } from "./postgres-statements.ts";
+import { planWait, type RowWait } from "./postgres-waits.ts";
 import type { RowsRead, RowsToWrite, RowTransaction } from "./row-database.ts";
 
 /** After this many transactions in a row that found and locked all their rows, the next one expects that too. */
@@ -38,6 +39,8 @@ export class PostgresRows {
   #successStreak = 0;
   /** Placeholders get the expiry of a recent row. If that guess is right, their update leaves the indexes alone. */
   #likelyExpiry = 0;
+  /** The locked rows of the last read that found any. */
+  #lastSkipped: ReadonlySet<string> = new Set();
 
   constructor(table: PostgresTable, clock: SteadyClock) {
     this.#table = table;
@@ -51,11 +54,13 @@ export class PostgresRows {
     { mayWait }: { mayWait: boolean },
   ): Promise<RowsRead> {
     const startedAt = this.#clock.steady();
+    const wait = mayWait ? planWait(transaction, this.#lastSkipped) : undefined;
     const read =
       transaction.toLock.length === 0
         ? await this.#readWithoutLocks(session, transaction.names)
-        : await this.#lockAndRead(session, transaction, mayWait ? transaction.awaited : []);
+        : await this.#lockAndRead(session, transaction, wait);
 
+    if (read.skipped.size > 0) this.#lastSkipped = read.skipped;
     if (this.#clock.steady() - startedAt > MAX_OPTIMISTIC_READ_US) this.#successStreak = 0;
     return read;
   }
@@ -79,13 +84,13 @@ export class PostgresRows {
   async #lockAndRead(
     session: PostgresSession,
     transaction: RowTransaction,
-    awaited: readonly string[],
+    wait: RowWait | undefined,
   ): Promise<RowsRead> {
     const { names, toLock, isDurable } = transaction;
     const locksAllRows = names.length === toLock.length;
     const isOptimistic = locksAllRows && this.#successStreak >= OPTIMISTIC_AFTER;
     if (!isOptimistic) {
-      return this.#lockCarefully(session, transaction, awaited, []);
+      return this.#lockCarefully(session, transaction, wait, []);
     }
 
     // The statement that locks the rows also reads them.
@@ -97,17 +102,17 @@ export class PostgresRows {
     const read = parseRows(rows, clock, []);
     return hasLockedAll(toLock, read)
       ? read
-      : this.#lockCarefully(session, transaction, awaited, [ROLLBACK]);
+      : this.#lockCarefully(session, transaction, wait, [ROLLBACK]);
   }
 
   /**
-   * Adds the missing rows, waits briefly for the `awaited` ones, locks those that are free, and reads all.
+   * Adds the missing rows, waits briefly for the busy ones, locks those that are free, and reads all.
    * @param cleanUp statements to send first, in the same round trip.
    */
   async #lockCarefully(
     session: PostgresSession,
-    { names, toLock, ageMs, isDurable }: RowTransaction,
-    awaited: readonly string[],
+    { names, toLock, isDurable }: RowTransaction,
+    wait: RowWait | undefined,
     cleanUp: readonly Statement[],
   ): Promise<RowsRead> {
     const table = this.#table;
@@ -115,7 +120,7 @@ export class PostgresRows {
       ...cleanUp,
       ...table.addMissing(toLock, this.#likelyExpiry),
       BEGIN,
-      ...(awaited.length > 0 ? table.waitFor(awaited, ageMs) : []),
+      ...(wait === undefined ? [] : table.waitFor(wait)),
       settingsFor(isDurable),
     ];
     const [lockedRows, rows, clock] = await query(session, preparations, [

@@ -6,15 +6,8 @@
 import { SECOND_US } from "../../platform/time-units.ts";
 import type { RowChange } from "../rows/row-calls.ts";
 import type { Statement } from "./postgres-session.ts";
+import { LAST_GATE, type RowWait } from "./postgres-waits.ts";
 import { TRANSACTION_MS } from "./row-database.ts";
-
-/**
- * The wait for rows that were skipped before. It is short, because the node's other calls wait too. It grows with the
- * age of a call, so the oldest calls stay in the server's queue while younger ones leave it.
- */
-const MIN_WAIT_MS = 25;
-const MAX_WAIT_MS = 250;
-const WAIT_SHARE_OF_AGE = 0.25;
 
 /** The server must give up before the store does: an abandoned statement would keep its connection. */
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
@@ -146,23 +139,24 @@ export class PostgresTable {
   }
 
   /**
-   * Waits briefly to lock all rows, and locks none if that takes too long. All nodes lock in the same order, which
-   * prevents deadlocks; the collation is named in case a migration has dropped it.
+   * Waits briefly to lock all rows, and locks none if that takes too long. It first passes the gates of one busy row;
+   * see postgres-waits.ts. All nodes lock gates and rows in the same order, which prevents deadlocks; the collation is
+   * named in case a migration has dropped it.
    *
    * A timeout would abort the transaction, unless a block of PL/pgSQL catches it. Such a block takes no parameters, so
-   * the names reach it through a setting.
+   * they reach it through settings.
    */
-  waitFor(names: readonly string[], ageMs: number): Statement[] {
+  waitFor({ rows, busyRow, firstGate, waitMs }: RowWait): Statement[] {
     const block = `DO $$ BEGIN
+      PERFORM pg_advisory_xact_lock(hashtextextended(current_setting('tidegate.busy_row'), gate))
+        FROM generate_series(current_setting('tidegate.first_gate')::int, ${LAST_GATE}) gate;
       PERFORM FROM ${this.#quoted} WHERE name = ANY(${splitLines("current_setting('tidegate.names')")})
         ORDER BY name COLLATE "C" FOR UPDATE;
       EXCEPTION WHEN query_canceled OR lock_not_available THEN NULL; END $$`;
-    const settings = `set_config('tidegate.names', $1, true), set_config('statement_timeout', $2, true)`;
-    const waitMs = Math.min(
-      Math.max(Math.round(WAIT_SHARE_OF_AGE * ageMs), MIN_WAIT_MS),
-      MAX_WAIT_MS,
-    );
-    return [select(settings, names.join("\n"), `${waitMs}`), [block]];
+    const settings = `set_config('tidegate.names', $1, true), set_config('tidegate.busy_row', $2, true),
+      set_config('tidegate.first_gate', $3, true), set_config('statement_timeout', $4, true)`;
+    const values = [rows.join("\n"), `${this.name} ${busyRow}`, `${firstGate}`, `${waitMs}`];
+    return [select(settings, ...values), [block]];
   }
 
   /** The rows exist, but unlike an UPDATE, an upsert finds them by the index whatever the table's statistics are. */

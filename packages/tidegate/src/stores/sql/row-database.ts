@@ -27,8 +27,10 @@ export interface RowTransaction {
   readonly toLock: readonly string[];
   /** Of the rows to lock, those that are worth a short wait, because they were skipped before. */
   readonly awaited: readonly string[];
-  /** How long this node has waited for its turn; 0 if further batches wait behind this one. */
+  /** How long this node has waited for its turn. */
   readonly ageMs: number;
+  /** Whether further batches wait behind this one. Any wait for a lock is then as short as possible. */
+  readonly hasBacklog: boolean;
   /** If false, the commit need not wait for the disk or a standby. */
   readonly isDurable: boolean;
   /** Runs the calls on the rows. Call it again only after a rollback. */
