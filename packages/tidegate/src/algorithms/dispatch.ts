@@ -73,7 +73,8 @@ import {
 } from "./sliding-window/counters.ts";
 import { lastTimeOf } from "./sliding-window/key-spans.ts";
 import { EntryLog } from "./state/entry-log.ts";
-import { Permits } from "./state/permits.ts";
+import { LinkedPermits } from "./state/linked-permits.ts";
+import type { Permits } from "./state/permits.ts";
 import type { State } from "./state/state.ts";
 import {
   advanceTokenBucket,
@@ -136,7 +137,7 @@ export function hasEntries(limit: CompiledLimit): boolean {
 /** Creates the entries of a new key; undefined if the algorithm has none. */
 export function createEntries(limit: CompiledLimit): EntryLog | Permits | undefined {
   if (limit.algorithm === "sliding-log") return new EntryLog();
-  return isPermits(limit) ? new Permits() : undefined;
+  return isPermits(limit) ? new LinkedPermits() : undefined;
 }
 
 /** Brings the state to `now`. */

@@ -11,7 +11,7 @@ import { sameRules } from "../../algorithms/compare-limits.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { extendPermit, findPermit, releasePermit } from "../../algorithms/state/key-state.ts";
 import { metadataOf } from "../../algorithms/state/metadata.ts";
-import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
+import { arePermits, type PermitHeld } from "../../algorithms/state/permits.ts";
 import type { State } from "../../algorithms/state/state.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
 import { advanceState } from "./key-steps.ts";
@@ -104,8 +104,8 @@ export class KeyPermits {
 
 /** Also searches the counts of limits that are no longer in force. */
 function containsPermit(keyState: State, id: string, now: number): boolean {
-  const hasPermit = (entries: unknown) =>
-    entries instanceof Permits && (entries.find(id)?.expiresAt ?? 0) > now;
+  const hasPermit = (entries: object | undefined) =>
+    arePermits(entries) && (entries.find(id)?.expiresAt ?? 0) > now;
 
   if (keyState.entries?.some(hasPermit)) return true;
   return metadataOf(keyState).inactive.some(({ entries }) => hasPermit(entries?.[0]));

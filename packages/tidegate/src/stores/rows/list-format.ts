@@ -5,7 +5,7 @@
 //   [["job-1", 1, 1767225660000000]]   permits: each with its id, its units and its expiry
 //   { "from": 0, "to": 3 }             a long list that was saved apart from its key, in the pieces 0, 1 and 2
 
-import type { EntryList, SavedEntries, SavedPermit } from "./saved-row.ts";
+import type { EntryList, PieceRange, SavedEntries, SavedPermit } from "./saved-row.ts";
 
 /** By limit: its list, or null if it has only numbers. The lists have no tags, as their shapes tell them apart. */
 export type EncodedEntries = (EncodedLog | EncodedPermit[] | EncodedPieceRange | null)[] | null;
@@ -21,9 +21,13 @@ export function encodeEntries(entries: SavedEntries | undefined): EncodedEntries
 
   return entries.map((list) => {
     if (list === undefined) return null;
-    if (list.kind === "pieces") return { from: list.from, to: list.to };
+    if (list.kind === "pieces") return encodePieceRange(list);
     return list.kind === "log" ? [...list.numbers] : list.permits.map(encodePermit);
   });
+}
+
+export function encodePieceRange({ from, to }: PieceRange): EncodedPieceRange {
+  return { from, to };
 }
 
 export function decodeEntries(entries: EncodedEntries): SavedEntries | undefined {
@@ -55,7 +59,7 @@ function encodePermit({ id, units, expiresAt }: SavedPermit): EncodedPermit {
   return [id, units, expiresAt];
 }
 
-function decodePermit([id, units, expiresAt]: EncodedPermit): SavedPermit {
+export function decodePermit([id, units, expiresAt]: EncodedPermit): SavedPermit {
   return { id, units, expiresAt };
 }
 

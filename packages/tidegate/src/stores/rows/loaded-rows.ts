@@ -15,6 +15,7 @@ import { nameOfLedger } from "../memory/key-ledgers.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import { nameOfWaiter } from "../memory/oldest-waiters.ts";
 import { nameOfRecord } from "../memory/recorded-answers.ts";
+import { extractPermits, InlinePermits } from "./inline-permits.ts";
 import { countNodes, NODE_ROWS, registerNode, rowOfNode } from "./node-rows.ts";
 import {
   escapeJson,
@@ -40,8 +41,12 @@ const PLAIN_ROW_US = HOUR_US;
 const limitsByText = new Map<string, Limits>();
 const MAX_CACHED_LIMITS = 1_000;
 
+/** Each call searches the text of its key's permits. From about this many calls on, it is faster to decode them once. */
+const MAX_CALLS_ON_TEXT = 16;
+
 export class LoadedRows {
   readonly #memory: InMemory;
+  readonly #permits = new InlinePermits();
   readonly #writer: RowWriter;
   readonly #stored: StoredRows;
   readonly #now: number;
@@ -50,22 +55,27 @@ export class LoadedRows {
   /** The new texts of the rows that are not in the memory store: those of pings and nodes. */
   readonly #plainTexts = new Map<string, string>();
 
-  constructor(memory: InMemory, stored: StoredRows, now: number) {
+  constructor(
+    memory: InMemory,
+    stored: StoredRows,
+    { now, callCount }: { now: number; callCount: number },
+  ) {
     this.#memory = memory;
-    this.#writer = new RowWriter(memory);
+    this.#writer = new RowWriter(memory, this.#permits);
     this.#stored = stored;
     this.#now = now;
-    this.#load();
+    this.#load({ decodesPermits: callCount > MAX_CALLS_ON_TEXT });
   }
 
-  #load(): void {
+  #load({ decodesPermits }: { decodesPermits: boolean }): void {
     if (limitsByText.size > MAX_CACHED_LIMITS) limitsByText.clear();
     const reader = new RowReader(this.#memory, limitsByText);
 
     for (const [name, text] of this.#stored) {
       if (!isPageRow(name)) continue;
       try {
-        reader.read(text);
+        const { page, lists } = decodesPermits ? { page: text, lists: [] } : extractPermits(text);
+        reader.read(page, lists);
       } catch (cause) {
         const message = `a row of the store cannot be read (${messageOf(cause)}); run one version, and delete old rows`;
         this.#damaged.set(name, new KeyUnavailableError(message, cause));
@@ -151,7 +161,8 @@ export class LoadedRows {
       case "plain": {
         // If its call has failed, the row has no new text, and stays as it is.
         const text = this.#plainTexts.get(name) ?? this.#stored.get(name);
-        return text === undefined ? undefined : toRowChange(name, text, this.#now + PLAIN_ROW_US);
+        if (text === undefined) return undefined;
+        return toRowChange(name, escapeJson(text), this.#now + PLAIN_ROW_US);
       }
       case "key":
         return this.#encodeKey(name, row.part);
@@ -159,14 +170,14 @@ export class LoadedRows {
         const waiter = steps.waiters.records.findEvenIfExpired(nameOfWaiter(row.part));
         if (waiter === undefined) return undefined;
         this.#writer.addWaiter(waiter);
-        return toRowChange(name, this.#writer.takePage(), waiter.expiresAt);
+        return toRowChange(name, this.#takePage(), waiter.expiresAt);
       }
       case "record": {
         const { first, id } = row.location;
         const record = records.findEvenIfExpired(nameOfRecord(first, id));
         if (record === undefined) return undefined;
         this.#writer.addRecord(record);
-        return toRowChange(name, this.#writer.takePage(), record.expiresAt);
+        return toRowChange(name, this.#takePage(), record.expiresAt);
       }
     }
   }
@@ -182,7 +193,7 @@ export class LoadedRows {
     if (ledger !== undefined) this.#writer.addLedger(ledger);
     if (location !== undefined) this.#writer.addKey(policy, key);
     // The page is taken first, because resetAfter() advances the key's state, to which the writer's rows refer.
-    const page = this.#writer.takePage();
+    const page = this.#takePage();
 
     let expiresAt = ledger?.expiresAt ?? 0;
     if (location !== undefined) {
@@ -191,10 +202,14 @@ export class LoadedRows {
     }
     return toRowChange(name, page, expiresAt);
   }
+
+  #takePage(): string {
+    return this.#permits.insertInto(escapeJson(this.#writer.takePage()));
+  }
 }
 
 function toRowChange(name: string, text: string, expiresAtUs: number): RowChange {
-  return { name, text: escapeJson(text), expires: toExpirySecond(expiresAtUs) };
+  return { name, text, expires: toExpirySecond(expiresAtUs) };
 }
 
 /** The memory store calls its answers "local", but here it decides for the database. */

@@ -16,7 +16,7 @@ export class PiecePages {
   readonly #unsent: (() => string)[] = [];
 
   /** The number of pieces that must precede the unfinished page. */
-  get count(): number {
+  get pagesBefore(): number {
     return this.#pieces.length;
   }
 

@@ -50,7 +50,10 @@ const TAG = {
   store: "s",
 } as const;
 
-/** Each list of limits is written once, as a string of limit-format.ts. Rows refer to it by its index. */
+/**
+ * Each list of limits is written once, as a string of limit-format.ts. Rows refer to it by its index. In a database,
+ * inline-permits.ts may add a fifth field.
+ */
 type EncodedPage = [version: number, limits: string[], rows: EncodedRow[], piecesBefore: number];
 type LimitsIndex = number;
 

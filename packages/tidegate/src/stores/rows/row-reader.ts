@@ -17,7 +17,6 @@ import { storedPolicy } from "./limit-format.ts";
 import { RestoreRoom } from "./restore-room.ts";
 import { decodePage } from "./row-format.ts";
 import type {
-  EntryList,
   KeyRow,
   LedgerRow,
   Limits,
@@ -26,7 +25,7 @@ import type {
   SavedPart,
   SavedRow,
 } from "./saved-row.ts";
-import { restoreState } from "./saved-state.ts";
+import { type Piece, restoreState } from "./saved-state.ts";
 
 /** A constant, so that the hot path allocates nothing for it. */
 const NEW_KEY = { isNew: true };
@@ -44,7 +43,7 @@ export class RowReader {
    */
   readonly #slotHints = new Map<KeyTable, Int32Array>();
   /** A long log or list of permits is saved in pieces, on the pages before its key. They wait here for that key. */
-  #pieces: EntryList[] = [];
+  #pieces: Piece[] = [];
 
   /** @param limitsByText a cache of parsed limits, which several readers can share. */
   constructor(memory: InMemory, limitsByText = new Map<string, Limits>()) {
@@ -53,11 +52,14 @@ export class RowReader {
     this.#limitsByText = limitsByText;
   }
 
-  /** @throws Error if the text is not a page of this version. */
-  read(text: string): void {
+  /**
+   * @param extracted the lists that extractPermits() has taken out of the page.
+   * @throws Error if the text is not a page of this version.
+   */
+  read(text: string, extracted: Piece[] = []): void {
     const { piecesBefore, rows } = decodePage(text, this.#limitsByText);
     if (piecesBefore === 0) {
-      this.#pieces = [];
+      this.#pieces = extracted;
     } else if (piecesBefore !== this.#pieces.length) {
       // One of the pieces was damaged. Skip the page rather than restore a list with a gap.
       return;

@@ -17,10 +17,9 @@ import type { KeyLocation } from "../memory/tables/policy-tables.ts";
 import { writePart } from "../part-answer.ts";
 import { isTombstone } from "../tombstones.ts";
 import type { RecordLocation } from "./command-records.ts";
-import type { PiecePages } from "./piece-pages.ts";
 import { encodePage } from "./row-format.ts";
 import type { Limits, SavedPart, SavedRow } from "./saved-row.ts";
-import { appendNumbers, countEntries, saveState } from "./saved-state.ts";
+import { appendNumbers, countEntries, type PieceWriter, saveState } from "./saved-state.ts";
 
 /** The relative work of writing each kind of data. A page is full when its sum reaches `fullPage`. */
 const WEIGHT = {
@@ -47,12 +46,12 @@ interface PlainKeys {
 /** Rows refer to the store's data until their page is taken, so do not use the store in between. */
 export class RowWriter {
   readonly #memory: InMemory;
-  readonly #pieces: PiecePages | undefined;
+  readonly #pieces: PieceWriter;
   #rows: SavedRow[] = [];
   #weight = 0;
 
-  /** @param pieces receives the long lists, and must then be given each page. Without it, they stay in their rows. */
-  constructor(memory: InMemory, pieces?: PiecePages) {
+  /** @param pieces must be given each page, which may refer to lists that it has received. */
+  constructor(memory: InMemory, pieces: PieceWriter) {
     this.#memory = memory;
     this.#pieces = pieces;
   }
@@ -63,7 +62,7 @@ export class RowWriter {
 
   /** Returns the rows so far as one page, and begins anew. */
   takePage(): string {
-    const page = encodePage({ rows: this.#rows, piecesBefore: this.#pieces?.count ?? 0 });
+    const page = encodePage({ rows: this.#rows, piecesBefore: this.#pieces.pagesBefore });
     this.#rows = [];
     this.#weight = 0;
     return page;

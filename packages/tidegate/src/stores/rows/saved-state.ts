@@ -6,8 +6,8 @@
 import { hasSpans } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/state/entry-log.ts";
 import { freshEntries, freshState } from "../../algorithms/state/key-state.ts";
+import { LinkedPermits } from "../../algorithms/state/linked-permits.ts";
 import { type KeyMetadata, metadataOf, stateOfCount } from "../../algorithms/state/metadata.ts";
-import { Permits } from "../../algorithms/state/permits.ts";
 import {
   briefState,
   type KeyEntries,
@@ -16,6 +16,8 @@ import {
   widthOf,
 } from "../../algorithms/state/state.ts";
 import { ANY_TIME } from "../memory/tables/key-table.ts";
+import { InlinePermits } from "./inline-permits.ts";
+import { PermitText } from "./permit-text.ts";
 import { PIECE_ENTRIES, type PiecePages } from "./piece-pages.ts";
 import type {
   EntryList,
@@ -29,20 +31,19 @@ import { restoreSpans, saveSpans } from "./saved-spans.ts";
 
 type SavedCounts = Pick<SavedState, "numbers" | "entries">;
 
+/** Receives the lists that a page only refers to: PiecePages for a file, and InlinePermits for a database. */
+export type PieceWriter = PiecePages | InlinePermits;
+export type Piece = EntryList | PermitText;
+
 // Saving
 
-/** @param pieces receives each long list, and the result only refers to it. Without it, no list is split. */
-export function saveState(
-  limits: Limits,
-  state: State,
-  pieces: PiecePages | undefined,
-): SavedState {
+export function saveState(limits: Limits, state: State, pieces: PieceWriter): SavedState {
   const { numbers, entries } = saveCounts(limits, state, pieces);
   const metadata = state.metadata ? saveMetadata(metadataOf(state), pieces) : undefined;
   return { limits, numbers, entries, metadata };
 }
 
-function saveMetadata(metadata: KeyMetadata, pieces: PiecePages | undefined): SavedMetadata {
+function saveMetadata(metadata: KeyMetadata, pieces: PieceWriter): SavedMetadata {
   const inactive = metadata.inactive.map((count) => {
     const { id, limit } = count;
     return { id, limit, ...saveCounts([limit], stateOfCount(count, ANY_TIME), pieces) };
@@ -50,7 +51,7 @@ function saveMetadata(metadata: KeyMetadata, pieces: PiecePages | undefined): Sa
   return { ...metadata, inactive };
 }
 
-function saveCounts(limits: Limits, keyState: State, pieces: PiecePages | undefined): SavedCounts {
+function saveCounts(limits: Limits, keyState: State, pieces: PieceWriter): SavedCounts {
   const numbers: number[] = [];
   const lists = mapLimits(limits, keyState, (limit, state) => {
     if (hasSpans(limit)) return saveSpans(limit, state, numbers);
@@ -58,26 +59,30 @@ function saveCounts(limits: Limits, keyState: State, pieces: PiecePages | undefi
     appendNumbers(numbers, state, limit.width);
     const entries = state.entries?.[state.index];
     if (entries instanceof EntryLog) return saveLog(entries, pieces);
-    return entries instanceof Permits ? savePermits(entries, pieces) : undefined;
+    // Only the rows of a database have permits as text.
+    if (entries instanceof PermitText) return (pieces as InlinePermits).add(entries);
+    return entries instanceof LinkedPermits ? savePermits(entries, pieces) : undefined;
   });
   return { numbers, entries: lists.some((list) => list !== undefined) ? lists : undefined };
 }
 
-function saveLog(log: EntryLog, pieces: PiecePages | undefined): EntryList | PieceRange {
-  if (pieces === undefined || log.size <= PIECE_ENTRIES) return sliceLog(log, 0, log.size);
+function saveLog(log: EntryLog, pieces: PieceWriter): EntryList | PieceRange {
+  if (pieces instanceof InlinePermits || log.size <= PIECE_ENTRIES)
+    return sliceLog(log, 0, log.size);
 
   const copy = log.copy();
   return pieces.add(copy.size, (from, to) => sliceLog(copy, from, to));
 }
 
-function savePermits({ list }: Permits, pieces: PiecePages | undefined): EntryList | PieceRange {
+function savePermits({ list }: LinkedPermits, pieces: PieceWriter): EntryList | PieceRange {
   // The list is in the order of expiry, in which the reader can add them fastest.
   const permits: SavedPermit[] = [];
   for (let permit = list.first; permit !== undefined; permit = permit.after) {
     permits.push(permit);
   }
 
-  if (pieces === undefined || permits.length <= PIECE_ENTRIES) return { kind: "permits", permits };
+  if (pieces instanceof InlinePermits) return pieces.add(PermitText.of(permits));
+  if (permits.length <= PIECE_ENTRIES) return { kind: "permits", permits };
   return pieces.add(permits.length, (from, to) => {
     return { kind: "permits", permits: permits.slice(from, to) };
   });
@@ -98,32 +103,29 @@ function sliceLog(log: EntryLog, from: number, to: number): EntryList {
   return { kind: "log", numbers };
 }
 
+/** Counts the entries that must be encoded. Permits that are text already do not count. */
 export function countEntries(entriesByLimit: KeyEntries | undefined): number {
   if (entriesByLimit === undefined) return 0;
 
   let count = 0;
   for (const entries of entriesByLimit) {
-    if (entries === undefined) continue;
-    count += entries instanceof Permits ? entries.held.size : entries.size;
+    if (entries instanceof LinkedPermits) count += entries.held.size;
+    else if (entries !== undefined && "size" in entries) count += entries.size;
   }
   return count;
 }
 
 // Restoring
 
-/** @param pieces those on the pages before the key's own. */
-export function restoreState(saved: SavedState, pieces: readonly EntryList[], now: number): State {
+/** @param pieces the lists to which the key's page refers. */
+export function restoreState(saved: SavedState, pieces: readonly Piece[], now: number): State {
   const state = briefState(widthOf(saved.limits), now, freshEntries(saved.limits));
   restoreCounts(saved.limits, saved, pieces, state);
   if (saved.metadata === undefined) return state;
   return { ...state, metadata: restoreMetadata(saved.metadata, pieces, now) };
 }
 
-function restoreMetadata(
-  saved: SavedMetadata,
-  pieces: readonly EntryList[],
-  now: number,
-): KeyMetadata {
+function restoreMetadata(saved: SavedMetadata, pieces: readonly Piece[], now: number): KeyMetadata {
   const inactive = saved.inactive.map((count) => {
     const { id, limit } = count;
     const state = freshState([limit], now);
@@ -137,7 +139,7 @@ function restoreMetadata(
 function restoreCounts(
   limits: Limits,
   saved: SavedCounts,
-  pieces: readonly EntryList[],
+  pieces: readonly Piece[],
   keyState: State,
 ): void {
   keyState.numbers.set(saved.numbers, keyState.at);
@@ -147,7 +149,8 @@ function restoreCounts(
       restoreSpans(limit, state, list?.kind === "log" ? list.numbers : undefined);
     } else if (list !== undefined) {
       const lists = list.kind === "pieces" ? pieces.slice(list.from, list.to) : [list];
-      fillEntries(state.entries![state.index], lists);
+      if (lists[0] instanceof PermitText) state.entries![state.index] = lists[0];
+      else fillEntries(state.entries![state.index], lists as EntryList[]);
     }
   });
 }
@@ -161,7 +164,7 @@ function fillEntries(entries: KeyEntries[number], lists: readonly EntryList[]): 
     for (let index = 1; index < numbers.length; index += 2) {
       entries.push(numbers[index]!, numbers[index + 1]!);
     }
-  } else if (entries instanceof Permits) {
+  } else if (entries instanceof LinkedPermits) {
     const permits = lists.flatMap((list) => (list.kind === "permits" ? list.permits : []));
     for (const { id, units, expiresAt } of permits) {
       entries.add(id, units, expiresAt);
