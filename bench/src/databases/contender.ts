@@ -21,7 +21,8 @@ const file = join(address, `${policy}.db`);
 const keyOf = (index: number) => `user:${1_000_000 + (index % Number(keyCount))}`;
 /** Large enough that nothing is denied. */
 const LIMIT = chooseLimit(1_000_000_000);
-const WARM_UP_CHECKS = 3_000;
+/** V8 has compiled a lone check after about 15,000. A log is too slow for that many, and spends its time in loops. */
+const WARM_UP_CHECKS = name.includes("log") ? 3_000 : 15_000;
 extendTimeouts();
 
 function withTidegate(limit: Limit): Send {
@@ -51,10 +52,12 @@ async function withLog(entries: number): Promise<Send> {
 function openSqlite() {
   const database = new DatabaseSync(file);
   database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL");
+  // better-sqlite3 also prepares these two only once.
+  const [begin, commit] = [database.prepare("BEGIN"), database.prepare("COMMIT")];
   const transaction = (work: () => unknown) => () => {
-    database.exec("BEGIN");
+    begin.run();
     const result = work();
-    database.exec("COMMIT");
+    commit.run();
     return result;
   };
   return Object.assign(database, { transaction });

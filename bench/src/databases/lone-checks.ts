@@ -22,6 +22,8 @@ const TRIAL_LIMITS = [
   fixedWindow({ limit: TRIAL_LIMIT, window: "1d" }),
 ];
 const WARM_UP_MS = 1_500;
+/** The first workload also waits until V8 has compiled the code, after about 15,000 checks. */
+const FIRST_WARM_UP_MS = 6_000;
 const WORKLOADS = [
   { title: "one key", keys: 1 },
   { title: "100 keys, shared by three limiters", keys: 100, clients: 3 },
@@ -46,7 +48,8 @@ export async function measureLoneChecks(
       ours.clients.push(openTidegate(url, table, limit));
       theirs.clients.push(await openFlexible(url, table, 1e9));
     }
-    for (const side of [ours, theirs]) await side.measure(WARM_UP_MS, 0);
+    const warmUpMs = measurements.length === 0 ? FIRST_WARM_UP_MS : WARM_UP_MS;
+    for (const side of [ours, theirs]) await side.measure(warmUpMs, 0);
     for (let round = 0; round < rounds; round += 1)
       for (const side of [ours, theirs]) side.times.push(await side.measure(sliceMs, pauseMs));
     await Promise.all([...ours.clients, ...theirs.clients].map((client) => client.close()));
