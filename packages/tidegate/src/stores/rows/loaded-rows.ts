@@ -41,7 +41,7 @@ const PLAIN_ROW_US = HOUR_US;
 const limitsByText = new Map<string, Limits>();
 const MAX_CACHED_LIMITS = 1_000;
 
-/** Each call searches the text of its key's permits. From about this many calls on, it is faster to decode them once. */
+/** Each call searches the text of its key's permits. For more calls than this, it is faster to decode them once. */
 const MAX_CALLS_ON_TEXT = 16;
 
 export class LoadedRows {
