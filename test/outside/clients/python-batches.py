@@ -260,6 +260,21 @@ class Batches(unittest.IsolatedAsyncioTestCase):
 
         await self.assert_permit_is_free()
 
+    async def test_close_sends_the_settlement_of_a_loop_that_has_stopped(self):
+        reservation = await self.guard("jobs")
+        settling = []
+
+        async def begin_to_settle():
+            settling.append(asyncio.create_task(self.client.settle(reservation)))
+
+        stopped = asyncio.new_event_loop()
+        await asyncio.to_thread(stopped.run_until_complete, begin_to_settle())
+        await self.client.close()
+
+        await self.assert_permit_is_free()
+        await asyncio.to_thread(stopped.run_until_complete, settling[0])
+        stopped.close()
+
     async def test_the_permits_of_a_lost_batch_are_released(self):
         self.before_answer = mock.Mock(side_effect=OSError("cut"))
         reservations = await asyncio.gather(*(self.guard("jobs", key) for key in "ab"))

@@ -23,8 +23,8 @@ const MAX_LIST_LENGTH = 2_000;
 const PRINTABLE_ASCII = /^[ -~]*$/;
 
 /**
- * Creates a function that compiles the list of a request. Equal lists must get the same result, because cached denials
- * compare policies by reference.
+ * Creates a function that compiles the list of a request. Equal lists get the same result while it is cached. Cached
+ * denials rely on that, because they compare policies by reference.
  */
 export function createListCache(policyLimits: LimitSet): (list: readonly Limit[]) => LimitSet {
   const byChoice = new BudgetedCache<LimitSet>(compiledBudget);

@@ -9,7 +9,7 @@ The calls of hot keys, which have many open calls, form separate batches. So a f
 import asyncio
 import copy
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Any, Generic, NoReturn, TypeVar
 
@@ -54,6 +54,8 @@ class BatchedCall(ABC, Generic[T]):
 
 
 Call = BatchedCall[Any]
+# The loop, the method, the policy, and the node that has granted the reservations.
+Group = tuple[asyncio.AbstractEventLoop, str, str, str | None]
 
 
 class Batcher:
@@ -62,7 +64,7 @@ class Batcher:
     def __init__(self, remote: Remote, pools: CallPools) -> None:
         self._remote = remote
         self._pools = pools
-        self._calls_by_group: dict[Hashable, list[Call]] = {}
+        self._calls_by_group: dict[Group, list[Call]] = {}
 
     def add(self, call: BatchedCall[T]) -> asyncio.Future[T]:
         """Add a call to the batch of the current tick. Lists of requests and large calls are sent alone."""
@@ -75,9 +77,16 @@ class Batcher:
         group = loop, call.method, call.requests[0]["policy"], call.granted_by
         if group not in self._calls_by_group:
             self._calls_by_group[group] = []
-            loop.call_soon(lambda: self._flush(self._calls_by_group.pop(group)))
+            loop.call_soon(lambda: self._flush(self._calls_by_group.pop(group, [])))
         self._calls_by_group[group].append(call)
         return call.future
+
+    def flush_stopped_loops(self) -> None:
+        """Send the settlements of event loops that stopped before the end of their tick."""
+        for group in list(self._calls_by_group):
+            loop, method, *_ = group
+            if method == "settle" and not loop.is_running():
+                self._flush(self._calls_by_group.pop(group, []))
 
     def _flush(self, calls: list[Call]) -> None:
         """Submit the calls. Their time in the queue begins here, so a blocked event loop does not use it up."""

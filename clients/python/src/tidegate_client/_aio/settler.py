@@ -59,6 +59,7 @@ class Settler:
 
     def wait(self, timeout: float) -> None:
         """Block until the settlements in flight have ended."""
+        self._batcher.flush_stopped_loops()
         wait(self._in_flight.copy(), timeout)
 
 

@@ -13,7 +13,8 @@ export function readTimeZone(field: FieldName, value: unknown = "UTC"): string {
 const TIME_OF_DAY = /^([01]\d|2[0-3])(:[0-5]\d){1,2}$/;
 
 /** Each time must have one spelling, because it is stored with counts: "14:30:00" is "14:30", midnight undefined. */
-export function readStartsAt(field: FieldName, value: unknown = "00:00"): string | undefined {
+export function readStartsAt(field: FieldName, value: unknown): string | undefined {
+  if (value === undefined) return undefined;
   if (typeof value !== "string" || !TIME_OF_DAY.test(value)) {
     throw optionError(field, 'a time of day such as "14:30" or "14:30:05"', value);
   }

@@ -89,11 +89,13 @@ export class LinkedPermits implements Permits {
     return Number.POSITIVE_INFINITY;
   }
 
+  *inOrder(): Iterable<LinkedPermit> {
+    for (let permit = this.list.first; permit !== undefined; permit = permit.after) yield permit;
+  }
+
   copy(): LinkedPermits {
     const copy = new LinkedPermits();
-    for (let permit = this.list.first; permit !== undefined; permit = permit.after) {
-      copy.add(permit.id, permit.units, permit.expiresAt);
-    }
+    for (const { id, units, expiresAt } of this.inOrder()) copy.add(id, units, expiresAt);
     return copy;
   }
 

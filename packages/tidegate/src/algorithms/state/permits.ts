@@ -29,6 +29,8 @@ export interface Permits {
   latest(): number;
   /** Returns the instant by which permits of `units` in total will have expired; Infinity if fewer are held. */
   endOf(units: number): number;
+  /** Returns all permits in the order of their expiry. */
+  inOrder(): Iterable<PermitHeld & { readonly id: string }>;
   copy(): Permits;
 }
 

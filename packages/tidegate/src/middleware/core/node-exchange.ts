@@ -53,7 +53,7 @@ export function watchExchange(
       let isListening = true;
       const stopListening = () => {
         isListening = false;
-        stopListeningToSocket?.();
+        stopListeningToSocket();
       };
       const onClose = markAsOwn(() => {
         if (!isListening) return;
@@ -61,10 +61,10 @@ export function watchExchange(
         listener();
       });
 
-      // A pipelined response has no socket while it waits for an earlier one. Before Node 24, it then gets no "close"
-      // event when its connection closes.
+      // The response alone is not enough. It gets no "close" event from a closed connection if it answers HEAD under
+      // HTTP/2, or, before Node 24, if it is pipelined and waits for an earlier one.
       res.on("close", onClose);
-      const stopListeningToSocket = res.socket ? undefined : onSocketClose(socket, onClose);
+      const stopListeningToSocket = onSocketClose(socket, onClose);
       return () => {
         stopListening();
         res.off("close", onClose);

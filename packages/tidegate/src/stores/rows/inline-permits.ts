@@ -36,6 +36,7 @@ export class InlinePermits {
       // No string can contain a reference, because its quotes would be escaped.
       const reference = referenceTo(index);
       const referenceAt = page.indexOf(reference, copiedUpTo);
+      if (referenceAt < 0) throw new Error(`the page lacks its list of permits ${index}`);
       row += page.slice(copiedUpTo, referenceAt);
       copiedUpTo = referenceAt + reference.length;
 

@@ -23,9 +23,9 @@ export class PermitText implements Permits {
     this.#text = text;
   }
 
-  /** @param permits in the order of their expiry. */
-  static of(permits: readonly SavedPermit[]): PermitText {
-    return new PermitText(writePermits(permits));
+  static of(permits: Permits): PermitText {
+    if (permits instanceof PermitText) return permits;
+    return new PermitText(writePermits([...permits.inOrder()]));
   }
 
   /** @param json must come from toJson(). */
@@ -72,7 +72,7 @@ export class PermitText implements Permits {
   expire(now: number): number {
     let units = 0;
     let end = 0;
-    for (const permit of this.#readAll()) {
+    for (const permit of this.inOrder()) {
       if (permit.expiresAt > now) break;
       units += permit.units;
       end = permit.end;
@@ -99,7 +99,7 @@ export class PermitText implements Permits {
 
   endOf(units: number): number {
     let left = units;
-    for (const permit of this.#readAll()) {
+    for (const permit of this.inOrder()) {
       left -= permit.units;
       if (left <= 0) return permit.expiresAt;
     }
@@ -128,7 +128,7 @@ export class PermitText implements Permits {
     return end === 0 ? undefined : this.#readAt(this.#text.lastIndexOf("[", end - 1));
   }
 
-  *#readAll(): Iterable<PlacedPermit> {
+  *inOrder(): Iterable<PlacedPermit> {
     for (let permit = this.#readAt(0); permit !== undefined; permit = this.#readAt(permit.end)) {
       yield permit;
     }
@@ -139,7 +139,7 @@ export class PermitText implements Permits {
   }
 
   #changeExpiries(change: (expiresAt: number) => number): void {
-    const permits = Array.from(this.#readAll(), ({ id, units, expiresAt }) => {
+    const permits = Array.from(this.inOrder(), ({ id, units, expiresAt }) => {
       return { id, units, expiresAt: change(expiresAt) };
     });
     this.#text = writePermits(permits);

@@ -8,6 +8,7 @@ import { EntryLog } from "../../algorithms/state/entry-log.ts";
 import { freshEntries, freshState } from "../../algorithms/state/key-state.ts";
 import { LinkedPermits } from "../../algorithms/state/linked-permits.ts";
 import { type KeyMetadata, metadataOf, stateOfCount } from "../../algorithms/state/metadata.ts";
+import { arePermits, type Permits } from "../../algorithms/state/permits.ts";
 import {
   briefState,
   type KeyEntries,
@@ -19,14 +20,7 @@ import { ANY_TIME } from "../memory/tables/key-table.ts";
 import { InlinePermits } from "./inline-permits.ts";
 import { PermitText } from "./permit-text.ts";
 import { PIECE_ENTRIES, type PiecePages } from "./piece-pages.ts";
-import type {
-  EntryList,
-  Limits,
-  PieceRange,
-  SavedMetadata,
-  SavedPermit,
-  SavedState,
-} from "./saved-row.ts";
+import type { EntryList, Limits, PieceRange, SavedMetadata, SavedState } from "./saved-row.ts";
 import { restoreSpans, saveSpans } from "./saved-spans.ts";
 
 type SavedCounts = Pick<SavedState, "numbers" | "entries">;
@@ -59,9 +53,7 @@ function saveCounts(limits: Limits, keyState: State, pieces: PieceWriter): Saved
     appendNumbers(numbers, state, limit.width);
     const entries = state.entries?.[state.index];
     if (entries instanceof EntryLog) return saveLog(entries, pieces);
-    // Only the rows of a database have permits as text.
-    if (entries instanceof PermitText) return (pieces as InlinePermits).add(entries);
-    return entries instanceof LinkedPermits ? savePermits(entries, pieces) : undefined;
+    return arePermits(entries) ? savePermits(entries, pieces) : undefined;
   });
   return { numbers, entries: lists.some((list) => list !== undefined) ? lists : undefined };
 }
@@ -74,14 +66,10 @@ function saveLog(log: EntryLog, pieces: PieceWriter): EntryList | PieceRange {
   return pieces.add(copy.size, (from, to) => sliceLog(copy, from, to));
 }
 
-function savePermits({ list }: LinkedPermits, pieces: PieceWriter): EntryList | PieceRange {
-  // The list is in the order of expiry, in which the reader can add them fastest.
-  const permits: SavedPermit[] = [];
-  for (let permit = list.first; permit !== undefined; permit = permit.after) {
-    permits.push(permit);
-  }
+function savePermits(held: Permits, pieces: PieceWriter): EntryList | PieceRange {
+  if (pieces instanceof InlinePermits) return pieces.add(PermitText.of(held));
 
-  if (pieces instanceof InlinePermits) return pieces.add(PermitText.of(permits));
+  const permits = [...held.inOrder()];
   if (permits.length <= PIECE_ENTRIES) return { kind: "permits", permits };
   return pieces.add(permits.length, (from, to) => {
     return { kind: "permits", permits: permits.slice(from, to) };
@@ -149,8 +137,9 @@ function restoreCounts(
       restoreSpans(limit, state, list?.kind === "log" ? list.numbers : undefined);
     } else if (list !== undefined) {
       const lists = list.kind === "pieces" ? pieces.slice(list.from, list.to) : [list];
-      if (lists[0] instanceof PermitText) state.entries![state.index] = lists[0];
-      else fillEntries(state.entries![state.index], lists as EntryList[]);
+      const text = lists.find((piece) => piece instanceof PermitText);
+      if (text !== undefined) state.entries![state.index] = text;
+      else fillEntries(state.entries![state.index], lists.filter(isEntryList));
     }
   });
 }
@@ -170,4 +159,8 @@ function fillEntries(entries: KeyEntries[number], lists: readonly EntryList[]): 
       entries.add(id, units, expiresAt);
     }
   }
+}
+
+function isEntryList(piece: Piece): piece is EntryList {
+  return !(piece instanceof PermitText);
 }

@@ -148,7 +148,7 @@ export class PostgresTable {
    */
   waitFor({ rows, busyRow, firstGate, waitMs }: RowWait): Statement[] {
     const block = `DO $$ BEGIN
-      PERFORM pg_advisory_xact_lock(hashtextextended(current_setting('tidegate.busy_row'), gate))
+      PERFORM pg_advisory_xact_lock(hashtext(current_setting('tidegate.busy_row')), gate)
         FROM generate_series(current_setting('tidegate.first_gate')::int, ${LAST_GATE}) gate;
       PERFORM FROM ${this.#quoted} WHERE name = ANY(${splitLines("current_setting('tidegate.names')")})
         ORDER BY name COLLATE "C" FOR UPDATE;

@@ -17,7 +17,7 @@ interface Held {
 
 const FORMS: [name: string, create: () => Permits][] = [
   ["in memory", () => new LinkedPermits()],
-  ["as text", () => PermitText.of([])],
+  ["as text", () => PermitText.fromJson("[]")],
 ];
 /** Some are a part of another, or look like the JSON around them. */
 const IDS = ["p", "p1", "", "é\n", "\\", "x[", ",1,5],[", '["p",1,2],', "x\\u005b"];

@@ -178,3 +178,18 @@ it("holds the permit of a cancelled HTTP/2 request until Fastify's handler retur
   gate.open(0);
   await store.untilAsked("settle", 1);
 });
+
+it("releases the permit of a HEAD request under HTTP/2 whose stream never ends its response", async (t) => {
+  const { store, guards } = createLimit();
+  const app = Fastify({ http2: true });
+  app.get("/", { onRequest: rateLimitHook(guards[0]!) as never }, (request, reply) => {
+    reply.hijack().raw.writeHead(200, { "content-type": "text/event-stream" });
+    request.raw.on("close", () => {});
+  });
+  const session = connect(await app.listen({ host: "127.0.0.1", port: 0 }));
+  t.onTestFinished(() => app.close());
+
+  await once(session.request({ ":path": "/", ":method": "HEAD" }), "response");
+  session.destroy();
+  await store.untilAsked("settle", 1);
+});
