@@ -1,7 +1,7 @@
 // `npm run bench -- ARGS`: runs the benchmarks, with the same redis-server as `npm test`. Installs the other
 // programs that the chosen benchmarks need.
 
-import { delimiter } from "node:path";
+import { delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
 import {
   condaDirectory,
@@ -11,6 +11,7 @@ import {
   POSTGRES,
 } from "./programs/conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
+import { cacheDirectory, installOnce } from "./programs/install-once.mjs";
 import {
   installBottleneck,
   installEsbuild,
@@ -23,17 +24,20 @@ import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
 // This rejects a mistyped option before any peer is installed.
-const { positionals: names } = parseArgs({
+const { positionals } = parseArgs({
   options: { quick: { type: "boolean" }, resume: { type: "boolean" } },
   allowPositionals: true,
 });
+// The words after "features" select its rows.
+const names = positionals[0] === "features" ? ["features"] : positionals;
 const runsDefaults = names.length === 0;
 const isNamed = (...candidates) => candidates.some((name) => names.includes(name));
 
 ensurePackages();
 
 const peers = runsDefaults || isNamed("service", "frontends", "latency") ? installPeers() : {};
-if (runsDefaults || isNamed("jobs")) peers.bottleneck = installBottleneck();
+if (runsDefaults || isNamed("jobs", "features")) peers.bottleneck = installBottleneck();
+if (isNamed("features")) peers["hono-rate-limiter"] = installHonoRateLimiter();
 if (isNamed("against")) peers.h2load = installH2load();
 if (runsDefaults || isNamed("bundle", "against")) peers.esbuild = installEsbuild();
 if (runsDefaults || isNamed("cold-start", "against", "sliding-window")) {
@@ -48,7 +52,7 @@ if (isNamed("clients")) {
   process.env.TIDEGATE_BENCH_LIMITS = pythonDirectory(limits);
 }
 
-if (isNamed("databases")) addCondaProgram(POSTGRES);
+if (isNamed("databases", "features")) addCondaProgram(POSTGRES);
 
 if (isNamed("key-value")) {
   addCondaProgram(MYSQL);
@@ -60,6 +64,26 @@ if (isNamed("key-value")) {
 }
 
 runWithRedis("bench/src/main.ts", "The benchmarks");
+
+/** It asks for an older Hono than ours, but imports nothing. So its peers are left out. */
+function installHonoRateLimiter() {
+  const version = "0.5.4";
+  const name = `hono-rate-limiter@${version}`;
+  const prefix = cacheDirectory("npm", name);
+  const directory = join(prefix, "node_modules");
+  const command = [
+    "npm",
+    "install",
+    "--ignore-scripts",
+    "--legacy-peer-deps",
+    "--prefix",
+    prefix,
+    name,
+  ];
+  const problem = installOnce({ directory, name, command, remedy: "https://nodejs.org" });
+  if (problem !== undefined) return { problem };
+  return { path: join(directory, "hono-rate-limiter/dist/index.js"), version };
+}
 
 function addCondaProgram(program) {
   const problem = installCondaProgram(program);

@@ -13,6 +13,7 @@ import { databasesBenchmark } from "./databases/benchmark.ts";
 import { everydayLimitsBenchmark } from "./everyday-limits/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
+import { createFeaturesBenchmark } from "./features/benchmark.ts";
 import { gossipUsersBenchmark } from "./gossip/many-users.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
@@ -70,4 +71,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   manyKeysBenchmark,
   largeLogBenchmark,
   clientsBenchmark,
+  createFeaturesBenchmark(),
 ];

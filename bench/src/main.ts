@@ -8,6 +8,7 @@ import { createAgainstBenchmark, PARTS } from "./against/benchmark.ts";
 import { describeCheckout, HERE } from "./against/checkout.ts";
 import type { Benchmark, Effort, Run } from "./benchmark.ts";
 import { LONG_SCENARIOS, WHOLE_RUN } from "./benchmarks.ts";
+import { createFeaturesBenchmark } from "./features/benchmark.ts";
 import { requirePlaces, writePages, writeTables } from "./pages/write-pages.ts";
 import { describeMachine } from "./report/machine.ts";
 import { sectionToMarkdown } from "./report/markdown.ts";
@@ -38,7 +39,7 @@ const { positionals: names, values: flags } = parseArgs({
 const effort = flags.quick ? QUICK : FULL;
 const resumes = flags.resume === true;
 if (resumes && names.length > 0) fail("--resume continues a whole run, so it takes no names");
-const chosen = COMPARISONS.has(names[0]) ? [comparison(names)] : names.map(named);
+const chosen = choose(names);
 const machine = describeMachine();
 console.log(`${machine}\n`);
 const commit = describeCheckout(HERE);
@@ -103,6 +104,11 @@ function readResults(): Run {
   return JSON.parse(readFileSync(RESULTS, "utf8"), (_, value) => value ?? Number.NaN) as Run;
 }
 
+function choose(words: readonly string[]): Benchmark[] {
+  if (words[0] === "features") return [createFeaturesBenchmark(words.slice(1))];
+  return COMPARISONS.has(words[0]) ? [comparison(words)] : words.map(named);
+}
+
 function named(name: string): Benchmark {
   return KNOWN.find((one) => one.name === name) ?? fail(`unknown benchmark "${name}"`);
 }
@@ -121,7 +127,8 @@ function comparison([name, path, ...parts]: readonly string[]): Benchmark {
 function fail(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
   console.error(
-    `${problem}.\nThe arguments are ${known}, against PATH [PARTS], frontends [PATH], --quick and --resume.`,
+    `${problem}.\nThe arguments are ${known}, ` +
+      "against PATH [PARTS], frontends [PATH], features [PATH] [WORDS], --quick and --resume.",
   );
   process.exit(2);
 }

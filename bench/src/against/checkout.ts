@@ -54,6 +54,18 @@ export function lendPackages(checkout: string): void {
   });
 }
 
+/** Makes all later imports of Tidegate's packages in this process load the sources of a checkout. */
+export function useCheckout(checkout: string): void {
+  lendPackages(checkout);
+  registerHooks({
+    resolve(specifier, context, next) {
+      const own = /^tidegate(?:-(\w+))?(\/.*)?$/.exec(specifier);
+      if (own !== null) return next(entryPointOf(checkout, `.${own[2] ?? ""}`, own[1]), context);
+      return next(specifier, context);
+    },
+  });
+}
+
 /** Loads an entry point of a checkout's library: "." or "./redis". */
 export function importLibrary(checkout: string, subpath: string) {
   lendPackages(checkout);

@@ -8,7 +8,8 @@ import {
 } from "tidegate-test-support/tidegate-process";
 import { HERE } from "./checkout.ts";
 
-const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));
+/** The command `tidegate` of the checkout in the variable BENCH_CHECKOUT. */
+export const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));
 
 /** Resolves when the service is ready, which is polled every `pollMs`. */
 export function startServiceOf(

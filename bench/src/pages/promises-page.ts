@@ -91,8 +91,8 @@ export function promisesPage({ sections }: Run, origin: string): string {
     "# Promises, measured",
     "Does Tidegate keep its [promises](../promises.md) under load? " +
       `**Targets met: ${countMet(verdicts)}.**`,
-    'Ratios to other limiters vary between runs, so some rows accept a result "within 10 %" of the target. ' +
-      "If a result needs that margin, the totals count it as narrowly missed.",
+    "Ratios to other limiters vary between runs, so a ratio that is less than a tenth above its target counts as " +
+      "narrowly missed.",
     `The *ideal* is one exact limiter that receives every request. All figures are ${origin}.`,
   ];
 

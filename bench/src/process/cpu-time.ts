@@ -1,6 +1,6 @@
 // Reads the processor time of another process, on Linux.
 
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 
 const TICK_MS = 10;
 
@@ -12,4 +12,41 @@ export function cpuMsOf(pid: number): number {
   } catch {
     return Number.NaN;
   }
+}
+
+/** Returns the processor time of this process's children that have ended. */
+export function endedChildrenCpuMs(): number {
+  const fields = readFileSync("/proc/self/stat", "utf8").split(") ")[1]!.split(" ");
+  return (Number(fields[13]) + Number(fields[14])) * TICK_MS;
+}
+
+/**
+ * Returns a function that reads the microseconds which some processes and their children have spent since this call.
+ * It uses the scheduler's statistics, because steps of 10 ms are too coarse for a short measurement.
+ */
+export function startCpuMeter(pids: readonly number[]): () => number {
+  const before = new Map(pids.flatMap(readThreads));
+  return () => {
+    const spent = pids.flatMap(readThreads).map(([thread, ns]) => ns - (before.get(thread) ?? 0));
+    return spent.reduce((sum, ns) => sum + ns, 0) / 1_000;
+  };
+}
+
+/** Returns the nanoseconds of each thread of a process and its children. */
+function readThreads(pid: number): [thread: string, ns: number][] {
+  const read = (thread: string, file: string) =>
+    readFileSync(`/proc/${pid}/task/${thread}/${file}`, "utf8").match(/\d+/g)?.map(Number) ?? [];
+  const children = read(String(pid), "children").flatMap((child) => {
+    try {
+      return readThreads(child);
+    } catch {
+      // The child has just ended, as PostgreSQL's do with their connection.
+      return [];
+    }
+  });
+  const threads = readdirSync(`/proc/${pid}/task`);
+  return [
+    ...threads.map((thread): [string, number] => [thread, read(thread, "schedstat")[0]!]),
+    ...children,
+  ];
 }

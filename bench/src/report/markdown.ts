@@ -6,7 +6,8 @@ import { median } from "./statistics.ts";
 
 /** Writes one section under a heading: its method, its table and its bounds. */
 export function sectionToMarkdown(section: Section, formatVerdicts = verdictsTable): string {
-  const blocks = [`### ${section.title}`, section.how, measurementsTable(section)];
+  const blocks = [`### ${section.title}`, section.how];
+  if (section.measurements.length > 0) blocks.push(measurementsTable(section));
   blocks.push(...(section.remarks ?? []));
   const verdicts = judge(section);
   if (verdicts.length > 0) blocks.push(formatVerdicts(verdicts));
@@ -45,17 +46,18 @@ export function anchorOf(title: string): string {
 }
 
 function verdictRow({ bound, value, unit, result }: Verdict): string[] {
-  const { title, atLeast, atMost, tolerance } = bound;
+  const { title, atLeast, atMost } = bound;
   const sign = atLeast === atMost ? "=" : atLeast === undefined ? "≤" : "≥";
   const limit = show((atLeast ?? atMost)!, unit).replace(/\.0+\b|(\.\d*[1-9])0+\b/, "$1");
-  const margin = tolerance === undefined ? "" : `, within ${100 * tolerance} %`;
-  // The row's target includes the margin, so a narrow miss meets it.
-  const outcome = result === "missed" ? "**missed**" : "met";
-  return [title, `${sign} ${limit}${margin}`, show(value, unit), outcome];
+  return [title, `${sign} ${limit}`, show(value, unit), showResult(result === "met")];
+}
+
+export function showResult(isMet: boolean): string {
+  return isMet ? "met" : "**missed**";
 }
 
 /** Writes a table with aligned columns. */
-function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((cell, column) => {
     return Math.max(cell.length, 3, ...rows.map((row) => row[column]!.length));
   });

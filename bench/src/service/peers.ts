@@ -11,6 +11,7 @@ type ProgramName =
   | "ghz"
   | "esbuild"
   | "bottleneck"
+  | "hono-rate-limiter"
   | "@upstash/redis"
   | "@upstash/ratelimit"
   | "throttlecrab"

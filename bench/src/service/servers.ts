@@ -60,14 +60,17 @@ export async function startThrottlecrab(frontend: "grpc" | "http" | "redis"): Pr
   const args = Object.entries(ports).flatMap(([name, port]) => {
     return [`--${name}`, `--${name}-host=127.0.0.1`, `--${name}-port=${port}`];
   });
-  const peer = await start(ports[frontend]!, onServerCore([programOf("throttlecrab"), ...args]));
+  const peer = await startProgram(
+    ports[frontend]!,
+    onServerCore([programOf("throttlecrab"), ...args]),
+  );
   return { ...peer, countAllowed: () => sumMetric(ports.http, /^throttlecrab_requests_allowed /) };
 }
 
 /** Starts gubernator, a service in Go, on one core. */
 export async function startGubernator(): Promise<Peer> {
   const [port, httpPort, memberPort] = [await freePort(), await freePort(), await freePort()];
-  const peer = await start(port, onServerCore([programOf("gubernator")]), {
+  const peer = await startProgram(port, onServerCore([programOf("gubernator")]), {
     GUBER_GRPC_ADDRESS: `127.0.0.1:${port}`,
     GUBER_HTTP_ADDRESS: `127.0.0.1:${httpPort}`,
     GUBER_ADVERTISE_ADDRESS: `127.0.0.1:${port}`,
@@ -103,7 +106,7 @@ export async function startEnvoyRatelimit(
 
   const port = await freePort();
   const command = [programOf("envoyproxy/ratelimit")];
-  const peer = await start(port, isPinned ? onServerCore(command) : command, {
+  const peer = await startProgram(port, isPinned ? onServerCore(command) : command, {
     RUNTIME_ROOT: root,
     RUNTIME_SUBDIRECTORY: "ratelimit",
     RUNTIME_WATCH_ROOT: "false",
@@ -138,7 +141,8 @@ export async function sumMetric(port: number, series: RegExp): Promise<number> {
   return lines.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
 }
 
-async function start(port: number, [program, ...args]: readonly string[], env = {}) {
+/** Starts a program, and resolves when it accepts connections on `port`. */
+export async function startProgram(port: number, [program, ...args]: readonly string[], env = {}) {
   const child = spawn(program!, args, { env: { ...process.env, ...env }, stdio: "ignore" });
   const kill = () => child.kill("SIGKILL");
   process.on("exit", kill);

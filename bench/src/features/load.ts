@@ -1,0 +1,122 @@
+// Runs the trial of a subject, warms it up, and measures it.
+
+import { setImmediate as nextTick } from "node:timers/promises";
+import { RateLimiterRes } from "rate-limiter-flexible";
+import { endedChildrenCpuMs, startCpuMeter } from "../process/cpu-time.ts";
+import { IS_TRIAL } from "../process/trial.ts";
+import { isAllowed, isDenial, TRIAL_LIMIT, verifyLimiter } from "../verify.ts";
+import { AMPLE, type Case, inFlightOf, type Outcome, type Subject } from "./case.ts";
+import type { Server } from "./server.ts";
+
+/** A warm-up ends after this multiple of its processor time, because some callers mostly wait. */
+const WARM_UP_PATIENCE = 6;
+/** The event loop gets a turn about this often, so that a limiter's timers run as in an application. */
+const BATCH_MS = 2;
+
+export class Load {
+  readonly #case: Case;
+  readonly #subject: Subject;
+  readonly #serverPids: readonly number[];
+  #sent = 0;
+  #batch: number;
+
+  static async open(
+    measured: Case,
+    { isPeer, checkout, server }: { isPeer: boolean; checkout: string; server: Server },
+  ): Promise<Load> {
+    const { input, expects = "allowed" } = measured;
+    const id = `s${crypto.randomUUID().slice(0, 8)}`;
+    const keys = Array.from({ length: input.keys }, (_, index) => `${id}:${1_000_000 + index}`);
+    const limit = IS_TRIAL || expects !== "allowed" ? TRIAL_LIMIT : AMPLE;
+    const { open } = isPeer ? measured.peer! : measured;
+    return new Load(measured, await open({ checkout, input, limit, keys, id, server }), server);
+  }
+
+  private constructor(measured: Case, subject: Subject, server: Server | undefined) {
+    this.#case = measured;
+    this.#subject = subject;
+    this.#serverPids = subject.serverPid === undefined ? (server?.pids ?? []) : [subject.serverPid];
+    this.#batch = inFlightOf(measured);
+  }
+
+  async verify(name: string): Promise<void> {
+    await (this.#subject.trial?.() ?? verifyLimiter(name, () => this.#isAllowed(0)));
+  }
+
+  /** Visits each key, and then sends requests until this process has spent `cpuMs` on them. */
+  async warmUp(cpuMs: number): Promise<void> {
+    const { input, expects } = this.#case;
+    if (expects === "denied") {
+      await Promise.all(Array.from({ length: input.keys }, (_, index) => this.#exhaust(index)));
+    }
+    const startUs = ownCpuUs();
+    const deadline = performance.now() + WARM_UP_PATIENCE * cpuMs;
+    const isCold = () => ownCpuUs() - startUs < 1_000 * cpuMs && performance.now() < deadline;
+    while (this.#sent < input.keys || isCold()) await this.#sendBatch();
+  }
+
+  /** Returns the processor time of a request, and its scripts. */
+  async measure(sliceMs: number): Promise<{ us: number; scripts: number }> {
+    const { timed } = this.#case.via;
+    const { keysPerCall = 1, countScripts = () => 0 } = this.#subject;
+    const [firstRequest, firstScript] = [this.#sent, countScripts()];
+
+    const readServerUs = startCpuMeter(timed === "caller" ? [] : this.#serverPids);
+    const startUs = ownCpuUs() + 1_000 * endedChildrenCpuMs();
+    const deadline = performance.now() + sliceMs;
+    while (performance.now() < deadline) await this.#sendBatch();
+    const callerUs = ownCpuUs() + 1_000 * endedChildrenCpuMs() - startUs;
+    const us = readServerUs() + (timed === "server" ? 0 : callerUs);
+
+    const requests = this.#sent - firstRequest;
+    return { us: us / requests / keysPerCall, scripts: (countScripts() - firstScript) / requests };
+  }
+
+  async #sendBatch(): Promise<void> {
+    const inFlight = inFlightOf(this.#case);
+    const end = this.#sent + this.#batch;
+    const startMs = performance.now();
+    await Promise.all(Array.from({ length: inFlight }, () => this.#sendUntil(end)));
+    if (performance.now() - startMs < BATCH_MS) this.#batch *= 2;
+    await nextTick();
+  }
+
+  /** Does not use #isAllowed, whose extra promise would be a large part of a check in memory. */
+  async #sendUntil(end: number): Promise<void> {
+    const { call } = this.#subject;
+    const { keys } = this.#case.input;
+    const expected = this.#case.expects !== "denied";
+    while (this.#sent < end) {
+      let allowed: boolean;
+      try {
+        allowed = readOutcome(await call(this.#sent++ % keys));
+      } catch (reason) {
+        allowed = readRejection(reason);
+      }
+      if (allowed !== expected) throw new Error(`a request was ${allowed ? "allowed" : "denied"}`);
+    }
+  }
+
+  #isAllowed(index: number): Promise<boolean> {
+    return this.#subject.call(index).then(readOutcome, readRejection);
+  }
+
+  async #exhaust(index: number): Promise<void> {
+    for (let sent = 0; sent <= TRIAL_LIMIT; sent += 1) await this.#isAllowed(index);
+  }
+}
+
+function readOutcome(outcome: Outcome): boolean {
+  if (typeof outcome === "boolean") return outcome;
+  return outcome instanceof RateLimiterRes || isAllowed(outcome);
+}
+
+function readRejection(reason: unknown): false {
+  if (isDenial(reason)) return false;
+  throw reason;
+}
+
+function ownCpuUs(): number {
+  const { user, system } = process.cpuUsage();
+  return user + system;
+}
