@@ -7,8 +7,10 @@ import { describeCheckout, HERE } from "../against/checkout.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { type Case, titleOf } from "./case.ts";
 import { CASES, servicePolicies } from "./catalog/cases.ts";
-import { type Checkout, measureGroup } from "./measure.ts";
+import { MANY } from "./catalog/inputs.ts";
+import { measureGroup } from "./measure.ts";
 import { CERTIFICATE, Servers } from "./servers.ts";
+import type { Checkout } from "./side.ts";
 import { type Row, toSection } from "./table.ts";
 
 /** @param args the words after the benchmark's name. */
@@ -29,26 +31,23 @@ export function createFeaturesBenchmark(args: readonly string[] = []): Benchmark
 
       const rows = new Map<Case, Row>();
       const failed: string[] = [];
-      // The groups of one server run together, so that it starts only once.
-      for (const onServer of Map.groupBy(cases, ({ via }) => via.server).values()) {
-        for (const [title, group] of Map.groupBy(onServer, (one) => titleOf(one.plain ?? one))) {
-          const startMs = performance.now();
-          try {
-            const measured = await measureGroup(group, effort, here, other);
-            for (const [index, row] of measured.entries()) rows.set(group[index]!, row);
-          } catch (error) {
-            console.error(error);
-            failed.push(title);
-          }
-          const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
-          console.error(`${rows.size} of ${cases.length} rows, after ${seconds} s for ${title}`);
+      for (const [name, group] of Map.groupBy(cases, groupOf)) {
+        const startMs = performance.now();
+        try {
+          const measured = await measureGroup(group, effort, { here, other });
+          for (const [index, row] of measured.entries()) rows.set(group[index]!, row);
+        } catch (error) {
+          console.error(error);
+          failed.push(name);
         }
         await Promise.all([here.servers.stop(), other?.servers.stop()]);
+        const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
+        console.error(`${rows.size} of ${cases.length} rows are done; ${name} took ${seconds} s.`);
       }
 
       const ordered = cases.flatMap((measured) => rows.get(measured) ?? []);
       yield toSection(ordered, otherPath && describeCheckout(otherPath));
-      if (failed.length > 0) throw new Error(`rows have failed beside: ${failed.join("; ")}`);
+      if (failed.length > 0) throw new Error(`a row has failed in: ${failed.join("; ")}`);
     },
   };
 }
@@ -62,6 +61,12 @@ function select(words: readonly string[]): Case[] {
   return cases;
 }
 
+/** Cases with many keys are measured apart, because their heap would slow the others down. */
+function groupOf(measured: Case): string {
+  const { via, input } = measured.plain ?? measured;
+  return input.keys < MANY.keys ? via.name : `${via.name} with many keys`;
+}
+
 function openCheckout(path: string): Checkout {
   return { path, servers: new Servers(path, servicePolicies()) };
 }
@@ -72,6 +77,6 @@ function prepareChildren(): void {
   process.env.NODE_PATH = `${HERE}node_modules`;
   // Some features have a monthly quota, which no Redis of a benchmark needs to save.
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --disable-warning=TIDEGATE_STORE_NOT_PERSISTENT`;
-  // Hundreds of processes load the same sources.
+  // Many processes load the same sources.
   process.env.NODE_COMPILE_CACHE = `${HERE}node_modules/.cache/bench-features`;
 }

@@ -116,6 +116,12 @@ export function titleOf(measured: Case): string {
   return [measured.feature, measured.via.name, describeInput(measured)].join(" | ");
 }
 
+/** Returns the cases and their plain checks, each once. */
+export function withPlainChecks(cases: readonly Case[]): Case[] {
+  const all = cases.flatMap((measured) => [measured.plain ?? measured, measured]);
+  return [...new Map(all.map((measured) => [titleOf(measured), measured])).values()];
+}
+
 /** The limit of the plain check: a fixed window, as the peers have. A small one must not start anew during a run. */
 export function rateOf(limit: number): Limit {
   return fixedWindow({ name: "rate", limit, window: limit < AMPLE ? "1000d" : "1h" });

@@ -1,5 +1,5 @@
-// One case or its peer, in a process of its own. The process of a trial verifies one case after another. The argument
-// is the checkout, whose packages must be in place before the cases load.
+// Some cases or their peers, in a process of their own. The argument is the checkout, whose packages must be in place
+// before the cases load.
 
 import { flushCompileCache } from "node:module";
 import { useCheckout } from "../against/checkout.ts";
@@ -8,29 +8,31 @@ import type { Server } from "./server.ts";
 
 const checkout = process.argv[2]!;
 useCheckout(checkout);
-const { titleOf } = await import("./case.ts");
+const { titleOf, withPlainChecks } = await import("./case.ts");
 const { CASES } = await import("./catalog/cases.ts");
 const { Load } = await import("./load.ts");
 
-function open({ title, isPeer, server }: Request) {
-  const all = CASES.flatMap((measured) => [measured, measured.plain ?? measured]);
-  const measured = all.find((candidate) => titleOf(candidate) === title)!;
-  return Load.open(measured, { checkout, isPeer: isPeer === true, server: server as Server });
+const loads = new Map<unknown, ReturnType<typeof Load.open>>();
+
+function loadOf({ title, isPeer, server }: Request) {
+  if (!loads.has(title)) {
+    const measured = withPlainChecks(CASES).find((candidate) => titleOf(candidate) === title)!;
+    const options = { checkout, isPeer: isPeer === true, server: server as Server };
+    loads.set(title, Load.open(measured, options));
+  }
+  return loads.get(title)!;
 }
 
-let load: Awaited<ReturnType<typeof open>> | undefined;
-
-/** The first request names the case, and warms it up. */
 async function measure(request: Request): Promise<Record<string, number>> {
-  if (load !== undefined) return load.measure(request.sliceMs as number);
-  load = await open(request);
-  await load.warmUp(request.warmUpMs as number);
+  const load = await loadOf(request);
+  if (request.warmUpMs === undefined) return load.measure(Number(request.sliceMs));
+  await load.warmUp(Number(request.warmUpMs));
   return {};
 }
 
 async function trial(request: Request): Promise<void> {
-  await (await open(request)).verify(String(request.title));
-  // The timed processes load the same files. Node would only save them at an exit, but this process is killed.
+  await (await loadOf(request)).verify(String(request.title));
+  // Later processes load the same files. Node would only save them at an exit, but this process is killed.
   flushCompileCache();
 }
 

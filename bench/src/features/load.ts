@@ -10,6 +10,7 @@ import type { Server } from "./server.ts";
 
 /** A warm-up ends after this multiple of its processor time, because some callers mostly wait. */
 const WARM_UP_PATIENCE = 6;
+const WARM_UP_STEP_MS = 10;
 /** The event loop gets a turn about this often, so that a limiter's timers run as in an application. */
 const BATCH_MS = 2;
 
@@ -43,16 +44,17 @@ export class Load {
     await (this.#subject.trial?.() ?? verifyLimiter(name, () => this.#isAllowed(0)));
   }
 
-  /** Visits each key, and then sends requests until this process has spent `cpuMs` on them. */
+  /** Visits each key, and sends requests until this process or its server has spent `cpuMs` on them. */
   async warmUp(cpuMs: number): Promise<void> {
     const { input, expects } = this.#case;
-    if (expects === "denied") {
+    if (expects === "denied" && this.#sent === 0) {
       await Promise.all(Array.from({ length: input.keys }, (_, index) => this.#exhaust(index)));
     }
-    const startUs = ownCpuUs();
+
+    const readTimes = this.#startMeter();
     const deadline = performance.now() + WARM_UP_PATIENCE * cpuMs;
-    const isCold = () => ownCpuUs() - startUs < 1_000 * cpuMs && performance.now() < deadline;
-    while (this.#sent < input.keys || isCold()) await this.#sendBatch();
+    const isCold = () => Math.max(...readTimes()) < 1_000 * cpuMs && performance.now() < deadline;
+    while (this.#sent < input.keys || isCold()) await this.#sendFor(WARM_UP_STEP_MS);
   }
 
   /** Returns the processor time of a request, and its scripts. */
@@ -61,24 +63,32 @@ export class Load {
     const { keysPerCall = 1, countScripts = () => 0 } = this.#subject;
     const [firstRequest, firstScript] = [this.#sent, countScripts()];
 
-    const readServerUs = startCpuMeter(timed === "caller" ? [] : this.#serverPids);
-    const startUs = ownCpuUs() + 1_000 * endedChildrenCpuMs();
-    const deadline = performance.now() + sliceMs;
-    while (performance.now() < deadline) await this.#sendBatch();
-    const callerUs = ownCpuUs() + 1_000 * endedChildrenCpuMs() - startUs;
-    const us = readServerUs() + (timed === "server" ? 0 : callerUs);
+    const readTimes = this.#startMeter();
+    await this.#sendFor(sliceMs);
+    const [callerUs, serverUs] = readTimes();
+    const us = (timed === "server" ? 0 : callerUs) + (timed === "caller" ? 0 : serverUs);
 
     const requests = this.#sent - firstRequest;
     return { us: us / requests / keysPerCall, scripts: (countScripts() - firstScript) / requests };
   }
 
-  async #sendBatch(): Promise<void> {
+  /** Returns a function that reads the microseconds since this call. Reading them is not part of the caller's. */
+  #startMeter(): () => [callerUs: number, serverUs: number] {
+    const readServerUs = startCpuMeter(this.#serverPids);
+    const startUs = 1_000 * endedChildrenCpuMs() + ownCpuUs();
+    return () => [ownCpuUs() + 1_000 * endedChildrenCpuMs() - startUs, readServerUs()];
+  }
+
+  async #sendFor(durationMs: number): Promise<void> {
     const inFlight = inFlightOf(this.#case);
-    const end = this.#sent + this.#batch;
-    const startMs = performance.now();
-    await Promise.all(Array.from({ length: inFlight }, () => this.#sendUntil(end)));
-    if (performance.now() - startMs < BATCH_MS) this.#batch *= 2;
-    await nextTick();
+    const deadline = performance.now() + durationMs;
+    while (performance.now() < deadline) {
+      const end = this.#sent + this.#batch;
+      const startMs = performance.now();
+      await Promise.all(Array.from({ length: inFlight }, () => this.#sendUntil(end)));
+      if (performance.now() - startMs < BATCH_MS) this.#batch *= 2;
+      await nextTick();
+    }
   }
 
   /** Does not use #isAllowed, whose extra promise would be a large part of a check in memory. */

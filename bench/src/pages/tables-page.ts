@@ -4,7 +4,8 @@ import type { Benchmark, Run } from "../benchmark.ts";
 import { anchorOf, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
 
 const INTRODUCTION = [
-  "These figures are from the same run as the [benchmarks](../benchmarks.md), which name the machine.",
+  "These figures are from the same run as the [benchmarks](../benchmarks.md), which name the machine. " +
+    "[Another table](features.md) has the cost of each feature.",
   "## How to read a table",
   "Each row is a *contender*, which runs in a process of its own. Unless a caption says otherwise, the " +
     "limits are so high that no check is denied.",

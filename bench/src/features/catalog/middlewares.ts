@@ -2,7 +2,8 @@
 
 import { concurrency, type PolicyOptions } from "tidegate";
 import { freePort } from "tidegate-test-support/free-port";
-import { startContender } from "../../process/contender.ts";
+import { type Contender, startContender } from "../../process/contender.ts";
+import { IS_TRIAL } from "../../process/trial.ts";
 import {
   addressOf,
   alone,
@@ -137,6 +138,9 @@ const FEATURES: readonly Feature[] = [
   },
 ];
 
+/** The process that serves the cases over sockets. It ends with this one. */
+let applications: Contender | undefined;
+
 function inputsOf(host: Host): Input[] {
   if (host.connect !== undefined) return [keys(1)];
   if (host === EXPRESS_IN_REDIS) return [alone(keys(100)), keys(100)];
@@ -146,7 +150,9 @@ function inputsOf(host: Host): Input[] {
 function toCase(feature: Feature, host: Host, input: Input): MiddlewareCase {
   const { policy = plainPolicy, caller = directCaller } = feature;
   const { peer, create } = host.framework;
-  const route = { status: 200, refunds: false, ...feature.route };
+  // Otherwise, the units would come back before a trial has used them up.
+  const isSlow = IS_TRIAL && feature.expects === "returned";
+  const route = { status: 200, refunds: false, isSlow, ...feature.route };
 
   async function createApplication(setting: Setting, isPeer: boolean): Promise<Application> {
     if (isPeer) return peer!.create(setting.limit, route);
@@ -162,9 +168,9 @@ function toCase(feature: Feature, host: Host, input: Input): MiddlewareCase {
         return { call: callInProcess(await createApplication(setting, isPeer), callers, route) };
       }
       const title = titleOf(measured);
-      const server = await startContender(title, APPLICATION, [JSON.stringify(setting)]);
+      applications ??= await startContender("applications", APPLICATION, [setting.checkout]);
       const port = await freePort();
-      const { pid } = await server.measure({ title, isPeer, port });
+      const { pid } = await applications.measure({ title, isPeer, setting, port });
       return { call: await host.connect(port, route), serverPid: pid! };
     };
   };

@@ -71,12 +71,12 @@ const openUsage: Open = async (setting) => {
   writeFileSync(file, Array.from({ length: size }, (_, index) => customerOf(index)).join("\n"));
   const call = async () => {
     const csv = await runCommand(setting, ["usage", CUSTOMERS_POLICY, "--keys", file]);
-    return csv.split(",pro,").length - 1 === size;
+    return csv.split("\norg:").length - 1 === size;
   };
   return verified(call, size);
 };
 
-const COMMAND_LINE: Via = { name: "command", inFlight: 1, server: "manyOverrides", timed: "both" };
+const COMMAND_LINE: Via = { name: "command", inFlight: 1, server: "fewOverrides", timed: "both" };
 
 const hasFullPage = (list: string) => (text: string) => JSON.parse(text)[list].length === PAGE_SIZE;
 

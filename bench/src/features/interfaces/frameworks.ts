@@ -7,12 +7,11 @@ import type { FastifyInstance } from "fastify";
 import type { Context, MiddlewareHandler } from "hono";
 import type { ContentfulStatusCode } from "hono/utils/http-status";
 import type { Limiter } from "tidegate";
-import { IS_TRIAL } from "../../process/trial.ts";
 import { programOf } from "../../service/peers.ts";
 import { FAILED } from "./http.ts";
 
 /** Longer than a request waits for a permit, so that the burst of a trial runs out of them. */
-const TRIAL_HANDLER_MS = 200;
+const SLOW_HANDLER_MS = 200;
 const WINDOW_MS = 3_600_000;
 const BODY = "Hello";
 
@@ -29,6 +28,7 @@ export interface Route {
   readonly status: number;
   /** Whether failed requests are given back. */
   readonly refunds: boolean;
+  readonly isSlow: boolean;
 }
 
 export type WebHandler = (request: Request, server: object) => Response | Promise<Response>;
@@ -46,9 +46,8 @@ export interface Framework {
   };
 }
 
-/** Runs a handler: at once, or after a while in a trial. */
-export function handle<Result>(respond: () => Result): Result | Promise<Result> {
-  return IS_TRIAL ? sleep(TRIAL_HANDLER_MS).then(respond) : respond();
+export function handle<Result>({ isSlow }: Route, respond: () => Result): Result | Promise<Result> {
+  return isSlow ? sleep(SLOW_HANDLER_MS).then(respond) : respond();
 }
 
 export function refunding<When>({ refunds }: Route, refundWhen: When): { refundWhen?: When } {
@@ -59,10 +58,10 @@ const hasFailed = (_request: unknown, { statusCode }: { statusCode: number }) =>
   statusCode === FAILED;
 const hasFailedInWeb = (_request: unknown, { status }: { status: number }) => status === FAILED;
 
-async function inExpress(middleware: RequestHandler, { status }: Route): Promise<Application> {
+async function inExpress(middleware: RequestHandler, route: Route): Promise<Application> {
   const { default: express } = await import("express");
   const app = express().use(middleware);
-  app.get("/", (_req, res) => handle(() => void res.status(status).end(BODY)));
+  app.get("/", (_req, res) => handle(route, () => void res.status(route.status).end(BODY)));
   return { listener: app };
 }
 
@@ -85,12 +84,14 @@ export const EXPRESS: Framework = {
 
 async function inFastify(
   register: (app: FastifyInstance) => PromiseLike<unknown>,
-  { status }: Route,
+  route: Route,
 ): Promise<Application> {
   const { default: Fastify } = await import("fastify");
   const app = Fastify();
   await register(app);
-  await app.get("/", (_request, reply) => handle(() => void reply.code(status).send(BODY))).ready();
+  await app
+    .get("/", (_request, reply) => handle(route, () => void reply.code(route.status).send(BODY)))
+    .ready();
   return { listener: (req, res) => app.routing(req, res) };
 }
 
@@ -118,17 +119,17 @@ export const KOA: Framework = {
     const { rateLimit } = await import("tidegate/koa");
     const refund = refunding(route, (ctx: { status: number }) => ctx.status === FAILED);
     const app = new Koa().use(rateLimit({ ...options, ...refund }));
-    app.use((ctx) => handle(() => Object.assign(ctx, { status: route.status, body: BODY })));
+    app.use((ctx) => handle(route, () => Object.assign(ctx, { status: route.status, body: BODY })));
     return { listener: app.callback() };
   },
 };
 
 /** @param serve turns Hono's handler into the application that the runtime calls. */
 function hono(name: string, serve: (fetch: WebHandler) => Promise<Application>): Framework {
-  async function inHono(middleware: MiddlewareHandler, { status }: Route): Promise<Application> {
+  async function inHono(middleware: MiddlewareHandler, route: Route): Promise<Application> {
     const { Hono } = await import("hono");
     const app = new Hono().use(middleware);
-    app.get("/", (c) => handle(() => c.text(BODY, status as ContentfulStatusCode)));
+    app.get("/", (c) => handle(route, () => c.text(BODY, route.status as ContentfulStatusCode)));
     return serve(app.fetch);
   }
 
@@ -160,8 +161,8 @@ export const HONO = hono("Hono on Node", async (fetch) => {
 /** Hono as other runtimes call it, without Node's response. */
 export const HONO_FETCH = hono("Hono's `app.fetch`", async (fetch) => ({ fetch }));
 
-function respondWith({ status }: Route): WebHandler {
-  return () => handle(() => new Response(BODY, { status }));
+function respondWith(route: Route): WebHandler {
+  return () => handle(route, () => new Response(BODY, { status: route.status }));
 }
 
 export const FETCH: Framework = {

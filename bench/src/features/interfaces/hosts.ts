@@ -93,7 +93,7 @@ const WS_SERVER: Framework = {
     const { limitMessages } = await import("tidegate/ws");
     const answer = JSON.stringify({ status: route.status });
     const refund = refunding(route, () => route.status === FAILED);
-    const limited = limitMessages(({ socket }) => handle(() => socket.send(answer)), {
+    const limited = limitMessages(({ socket }) => handle(route, () => socket.send(answer)), {
       ...options,
       ...refund,
     });
@@ -125,7 +125,7 @@ const SOCKET_IO_SERVER: Framework = {
     const limited = limitMessages({ ...options, ...refunding(route, () => status === FAILED) });
     const attach = (server: HttpServer) =>
       new Server(server).on("connection", limited).on("connection", (socket) => {
-        socket.on("say", (_text, reply) => handle(() => reply({ status })));
+        socket.on("say", (_text, reply) => handle(route, () => reply({ status })));
       });
     return { listener: ignoreRequests, attach };
   },
