@@ -24,7 +24,11 @@ export function createFeaturesBenchmark(args: readonly string[] = []): Benchmark
     // A selection of rows must not replace the published table.
     ...(words.length === 0 && { page: "features.md" }),
     async *run(effort) {
-      const cases = select(words);
+      // Filling many keys takes a third of a quick run, so it only does that for a target, or for chosen rows.
+      const isShort = effort.quick && words.length === 0;
+      const cases = select(words).filter(
+        ({ input, target }) => !isShort || input.keys < MANY.keys || target,
+      );
       prepareChildren();
       const here = openCheckout(HERE);
       const other = otherPath === undefined ? undefined : openCheckout(otherPath);

@@ -52,8 +52,8 @@ export class Load {
     }
 
     const readTimes = this.#startMeter();
-    const deadline = performance.now() + WARM_UP_PATIENCE * cpuMs;
-    const isCold = () => Math.max(...readTimes()) < 1_000 * cpuMs && performance.now() < deadline;
+    const deadline = unhinderedMs() + WARM_UP_PATIENCE * cpuMs;
+    const isCold = () => Math.max(...readTimes()) < 1_000 * cpuMs && unhinderedMs() < deadline;
     while (this.#sent < input.keys || isCold()) await this.#sendFor(WARM_UP_STEP_MS);
   }
 
@@ -81,8 +81,8 @@ export class Load {
 
   async #sendFor(durationMs: number): Promise<void> {
     const inFlight = inFlightOf(this.#case);
-    const deadline = performance.now() + durationMs;
-    while (performance.now() < deadline) {
+    const deadline = unhinderedMs() + durationMs;
+    while (unhinderedMs() < deadline) {
       const end = this.#sent + this.#batch;
       const startMs = performance.now();
       await Promise.all(Array.from({ length: inFlight }, () => this.#sendUntil(end)));
@@ -124,6 +124,11 @@ function readOutcome(outcome: Outcome): boolean {
 function readRejection(reason: unknown): false {
   if (isDenial(reason)) return false;
   throw reason;
+}
+
+/** A clock that stops while this process waits for a core, so that a busy machine shortens no warm-up. */
+function unhinderedMs(): number {
+  return ownCpuUs() / 1_000 + performance.eventLoopUtilization().idle;
 }
 
 function ownCpuUs(): number {

@@ -43,7 +43,8 @@ export async function measureGroup(
     const times = ours.roundsOf(measured, "us");
     const microseconds = median(times);
     // A ratio is taken within each round, so that a slow moment of the machine affects both of its sides.
-    const divisorOf = (others: readonly number[]) => microseconds / medianRatio(times, others);
+    const divisorOf = (others: readonly number[]) =>
+      microseconds === 0 ? median(others) : microseconds / medianRatio(times, others);
     const hasOther = theirs?.has(measured) && theirs.has(plain);
     return {
       feature: measured.feature,

@@ -52,6 +52,8 @@ export function toSection(rows: readonly Row[], other?: string): Section {
 
 function figureOf(row: Row, of: Target["of"]): number {
   if (of === "scripts") return row.scripts ?? Number.NaN;
+  // A server that gets no call may spend no time at all, for the peer too.
+  if (row.microseconds === 0) return 0;
   const divisor = of === "plain" ? row.plainMicroseconds : row.peer?.microseconds;
   return row.microseconds / (divisor ?? Number.NaN);
 }

@@ -42,6 +42,7 @@ import {
 } from "../interfaces/hosts.ts";
 import { type Caller, FAILED } from "../interfaces/http.ts";
 import type { Target } from "../table.ts";
+import { FEW, MANY } from "./inputs.ts";
 
 interface Feature {
   readonly name: string;
@@ -52,6 +53,8 @@ interface Feature {
   readonly route?: Partial<Route>;
   readonly caller?: (index: number) => Caller;
   readonly hasPeer?: boolean;
+  /** Whether Express and Hono also run it on the large input. */
+  readonly hasManyKeys?: boolean;
   readonly targets?: ReadonlyMap<Host, Target>;
 }
 
@@ -83,6 +86,7 @@ const REFUND_TARGETS = new Map([
 
 const PLAIN_CHECK: Feature = {
   name: PLAIN,
+  hasManyKeys: true,
   hosts: [...FRAMEWORKS, ...HTTP_SOCKETS, ...MESSAGES],
   hasPeer: true,
 };
@@ -98,6 +102,7 @@ const FEATURES: readonly Feature[] = [
   },
   {
     name: "`refundWhen`, kept",
+    hasManyKeys: true,
     hosts: [...FRAMEWORKS, ...HTTP_SOCKETS, ...MESSAGES, EXPRESS_IN_REDIS],
     route: { refunds: true },
     hasPeer: true,
@@ -113,6 +118,7 @@ const FEATURES: readonly Feature[] = [
   },
   {
     name: "concurrency",
+    hasManyKeys: true,
     hosts: [...FRAMEWORKS, ...MESSAGES],
     expects: "returned",
     policy: (limit) => ({ limits: [concurrency({ limit, ttl: "30s" })] }),
@@ -141,10 +147,10 @@ const FEATURES: readonly Feature[] = [
 /** The process that serves the cases over sockets. It ends with this one. */
 let applications: Contender | undefined;
 
-function inputsOf(host: Host): Input[] {
+function inputsOf({ hasManyKeys }: Feature, host: Host): Input[] {
   if (host.connect !== undefined) return [keys(1)];
-  if (host === EXPRESS_IN_REDIS) return [alone(keys(100)), keys(100)];
-  return host === express || host === hono ? [keys(100), keys(10_000)] : [keys(100)];
+  if (host === EXPRESS_IN_REDIS) return [alone(FEW), FEW];
+  return hasManyKeys && (host === express || host === hono) ? [FEW, MANY] : [FEW];
 }
 
 function toCase(feature: Feature, host: Host, input: Input): MiddlewareCase {
@@ -184,12 +190,14 @@ function toCase(feature: Feature, host: Host, input: Input): MiddlewareCase {
     open: open(false),
     peer: hasPeer ? { name: peer.name, open: open(true) } : undefined,
     plain: feature === PLAIN_CHECK ? undefined : toCase(PLAIN_CHECK, host, input),
-    target: input.keys > 100 ? undefined : feature.targets?.get(host),
+    target: input === MANY ? undefined : feature.targets?.get(host),
     createApplication,
   };
   return measured;
 }
 
 export const MIDDLEWARE_CASES = FEATURES.flatMap((feature) =>
-  feature.hosts.flatMap((host) => inputsOf(host).map((input) => toCase(feature, host, input))),
+  feature.hosts.flatMap((host) =>
+    inputsOf(feature, host).map((input) => toCase(feature, host, input)),
+  ),
 );

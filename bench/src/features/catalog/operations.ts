@@ -91,7 +91,7 @@ export const OPERATION_CASES: readonly Case[] = [
   ...page("`explain`", `explain?policy=${CUSTOMERS_POLICY}&key=${customerOf(7)}`, (text) =>
     text.includes('"pro"'),
   ),
-  ...[1_000, 20_000].map((size) => ({
+  ...[1_000, 10_000].map((size) => ({
     feature: "`tidegate usage`, for each key",
     via: COMMAND_LINE,
     input: sized(size, "keys"),
