@@ -63,7 +63,9 @@ function isMet(row: Row): boolean {
 }
 
 function showRatio(ratio: number | undefined): string {
-  return ratio === undefined ? "" : show(ratio, "ratio");
+  if (ratio === undefined) return "";
+  // Two digits would make a miss of the smallest target look like that target.
+  return show(ratio, ratio < 0.1 ? "of ideal" : "ratio");
 }
 
 function showTarget(row: Row): string {
