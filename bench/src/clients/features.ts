@@ -7,19 +7,10 @@
 
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import type { Effort } from "../benchmark.ts";
+import type { Row } from "../features/table.ts";
 import { median } from "../report/statistics.ts";
 import { TRIAL_LIMIT } from "../verify.ts";
 import { type Driver, startDriver } from "./driver.ts";
-
-export interface ClientFeatureRow {
-  readonly feature: string;
-  readonly via: string;
-  readonly input: string;
-  /** The caller's processor time for a request. */
-  readonly microseconds: number;
-  /** The same for a plain check, through the same middleware and with the same input. */
-  readonly plainMicroseconds: number;
-}
 
 interface Slice {
   readonly cpuUs: number;
@@ -33,7 +24,7 @@ const MIDDLEWARES = [
 ];
 
 const LOADS = [
-  { input: "alone", inFlight: 1 },
+  { input: "1 in flight", inFlight: 1 },
   { input: "32 in flight", inFlight: 32 },
 ];
 
@@ -43,6 +34,8 @@ const FEATURES = [
   { feature: "denial", policy: "denial" },
   { feature: "concurrency", policy: "concurrency" },
 ];
+
+const BATCHED_TARGET = { atMost: 3, of: "plain" } as const;
 
 /** In an outage these policies allow, and a handler rejects such a decision. So no error passes for a denial. */
 const policyWith = (limit: object) => ({ onStoreFailure: "allow", limits: [limit] });
@@ -54,12 +47,12 @@ const POLICIES = {
 };
 
 /** Needs `python3` and `go`, but no Python package and no Redis. */
-export async function measureClientFeatures(effort: Effort): Promise<ClientFeatureRow[]> {
+export async function measureClientFeatures(effort: Effort): Promise<Row[]> {
   await using cleanup = new AsyncDisposableStack();
   const service = await startTidegate(JSON.stringify({ policies: POLICIES }));
   cleanup.defer(() => service.stop());
 
-  const rows: ClientFeatureRow[] = [];
+  const rows: Row[] = [];
   for (const { via, source } of MIDDLEWARES) {
     using driver = startDriver(source, [`http://127.0.0.1:${service.httpPort}`]);
     await verifyMiddleware(via, driver);
@@ -74,6 +67,7 @@ export async function measureClientFeatures(effort: Effort): Promise<ClientFeatu
           input,
           microseconds: times[index]!,
           plainMicroseconds: times[0]!,
+          target: feature === "concurrency" && inFlight > 1 ? BATCHED_TARGET : undefined,
         });
       }
     }

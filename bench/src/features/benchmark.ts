@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { describeCheckout, HERE } from "../against/checkout.ts";
 import type { Benchmark } from "../benchmark.ts";
+import { measureClientFeatures } from "../clients/features.ts";
 import { type Case, titleOf } from "./case.ts";
 import { CASES, servicePolicies } from "./catalog/cases.ts";
 import { MANY } from "./catalog/inputs.ts";
@@ -50,6 +51,7 @@ export function createFeaturesBenchmark(args: readonly string[] = []): Benchmark
       }
 
       const ordered = cases.flatMap((measured) => rows.get(measured) ?? []);
+      if (words.length === 0) ordered.push(...(await measureClientFeatures(effort)));
       yield toSection(ordered, otherPath && describeCheckout(otherPath));
       if (failed.length > 0) throw new Error(`a row has failed in: ${failed.join("; ")}`);
     },
