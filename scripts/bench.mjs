@@ -1,7 +1,7 @@
 // `npm run bench -- ARGS`: runs the benchmarks, with the same redis-server as `npm test`. Installs the other
 // programs that the chosen benchmarks need.
 
-import { delimiter, join } from "node:path";
+import { delimiter } from "node:path";
 import { parseArgs } from "node:util";
 import {
   condaDirectory,
@@ -11,11 +11,11 @@ import {
   POSTGRES,
 } from "./programs/conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
-import { cacheDirectory, installOnce } from "./programs/install-once.mjs";
 import {
   installBottleneck,
   installEsbuild,
   installH2load,
+  installHonoRateLimiter,
   installPeers,
   installUpstash,
 } from "./programs/peers.mjs";
@@ -64,26 +64,6 @@ if (isNamed("key-value")) {
 }
 
 runWithRedis("bench/src/main.ts", "The benchmarks");
-
-/** It asks for an older Hono than ours, but imports nothing. So its peers are left out. */
-function installHonoRateLimiter() {
-  const version = "0.5.4";
-  const name = `hono-rate-limiter@${version}`;
-  const prefix = cacheDirectory("npm", name);
-  const directory = join(prefix, "node_modules");
-  const command = [
-    "npm",
-    "install",
-    "--ignore-scripts",
-    "--legacy-peer-deps",
-    "--prefix",
-    prefix,
-    name,
-  ];
-  const problem = installOnce({ directory, name, command, remedy: "https://nodejs.org" });
-  if (problem !== undefined) return { problem };
-  return { path: join(directory, "hono-rate-limiter/dist/index.js"), version };
-}
 
 function addCondaProgram(program) {
   const problem = installCondaProgram(program);

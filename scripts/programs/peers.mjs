@@ -10,6 +10,7 @@ import { cacheDirectory, installOnce } from "./install-once.mjs";
 const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.21.0";
 const BOTTLENECK = "bottleneck@2.19.5";
+const HONO_LIMITER = "hono-rate-limiter@0.5.4";
 const UPSTASH_CLIENT = "@upstash/redis@1.41.1";
 const UPSTASH_LIMITER = "@upstash/ratelimit@2.2.3";
 const ESBUILD = "esbuild@0.28.2";
@@ -53,6 +54,13 @@ export function installBottleneck() {
   return { ...installNpmPackage(BOTTLENECK, "bottleneck"), version: versionOf(BOTTLENECK) };
 }
 
+/** It asks for an older Hono than ours, but imports nothing. So its peer dependencies are left out. */
+export function installHonoRateLimiter() {
+  const entry = "hono-rate-limiter/dist/index.js";
+  const installed = installNpmPackage(HONO_LIMITER, entry, ["--legacy-peer-deps"]);
+  return { ...installed, version: versionOf(HONO_LIMITER) };
+}
+
 export function installUpstash() {
   return {
     "@upstash/redis": installNpmPackage(UPSTASH_CLIENT, "@upstash/redis"),
@@ -69,10 +77,10 @@ function installGoProgram(specifier, program) {
 }
 
 /** Installs a package outside the workspaces. The result has the path of `entry` in its node_modules. */
-function installNpmPackage(specifier, entry) {
+function installNpmPackage(specifier, entry, flags = []) {
   const prefix = cacheDirectory("npm", specifier);
   const directory = join(prefix, "node_modules");
-  const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, specifier];
+  const command = ["npm", "install", "--ignore-scripts", ...flags, "--prefix", prefix, specifier];
   const problem = installOnce({
     directory,
     name: specifier,

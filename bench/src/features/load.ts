@@ -11,6 +11,9 @@ import type { Server } from "./server.ts";
 /** A warm-up ends after this multiple of its processor time, because some callers mostly wait. */
 const WARM_UP_PATIENCE = 6;
 const WARM_UP_STEP_MS = 10;
+/** V8 optimizes a function after some thousand calls. Until then, a reservation takes three times as long. */
+const WARM_UP_REQUESTS = 20_000;
+const MIN_WARM_UP_MS = 100;
 /** The event loop gets a turn about this often, so that a limiter's timers run as in an application. */
 const BATCH_MS = 2;
 
@@ -44,7 +47,7 @@ export class Load {
     await (this.#subject.trial?.() ?? verifyLimiter(name, () => this.#isAllowed(0)));
   }
 
-  /** Visits each key, and sends requests until this process or its server has spent `cpuMs` on them. */
+  /** Visits each key, and sends requests until the code is warm, or this process or its server has spent `cpuMs`. */
   async warmUp(cpuMs: number): Promise<void> {
     const { input, expects } = this.#case;
     if (expects === "denied" && this.#sent === 0) {
@@ -53,7 +56,12 @@ export class Load {
 
     const readTimes = this.#startMeter();
     const deadline = unhinderedMs() + WARM_UP_PATIENCE * cpuMs;
-    const isCold = () => Math.max(...readTimes()) < 1_000 * cpuMs && unhinderedMs() < deadline;
+    const lastRequest = this.#sent + WARM_UP_REQUESTS;
+    const isCold = () => {
+      const spentMs = Math.max(...readTimes()) / 1_000;
+      const isEnough = this.#sent >= lastRequest && spentMs >= MIN_WARM_UP_MS;
+      return !isEnough && spentMs < cpuMs && unhinderedMs() < deadline;
+    };
     while (this.#sent < input.keys || isCold()) await this.#sendFor(WARM_UP_STEP_MS);
   }
 

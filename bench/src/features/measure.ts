@@ -6,31 +6,29 @@ import { type Case, describeInput, withPlainChecks } from "./case.ts";
 import { type Checkout, Side } from "./side.ts";
 import type { Row } from "./table.ts";
 
-/** The warm-up is processor time. V8 needs `processWarmUpMs` to compile the code that a group's cases share. */
-const FULL = { caseWarmUpMs: 400, processWarmUpMs: 1_800, rounds: 7, sliceMs: 40 };
-const QUICK = { caseWarmUpMs: 120, processWarmUpMs: 700, rounds: 3, sliceMs: 15 };
+/** `warmUpMs` is the most processor time that a case gets for its warm-up. */
+const FULL = { warmUpMs: 2_400, rounds: 7, sliceMs: 40 };
+const QUICK = { warmUpMs: 200, rounds: 3, sliceMs: 15 };
 
 export async function measureGroup(
   cases: readonly Case[],
   effort: Effort,
   { here, other }: { readonly here: Checkout; readonly other: Checkout | undefined },
 ): Promise<Row[]> {
-  const { caseWarmUpMs, processWarmUpMs, rounds, sliceMs } = effort.quick ? QUICK : FULL;
+  const { warmUpMs, rounds, sliceMs } = effort.quick ? QUICK : FULL;
   const all = withPlainChecks(cases);
   const withPeer = cases.filter(({ peer }) => peer !== undefined);
 
   await using ours = new Side(here, false);
   await using peers = new Side(here, true);
   await using theirs = other && new Side(other, false);
-  const warmUp = (side: Side, some: readonly Case[]) =>
-    side.warmUp(some, Math.max(caseWarmUpMs, processWarmUpMs / some.length));
 
   await allSettled([
     ours.verify(all),
     peers.verify(withPeer),
-    warmUp(ours, all),
-    warmUp(peers, withPeer),
-    theirs?.findWorking(all).then((working) => warmUp(theirs, working)),
+    ours.warmUp(all, warmUpMs),
+    peers.warmUp(withPeer, warmUpMs),
+    theirs?.findWorking(all).then((working) => theirs.warmUp(working, warmUpMs)),
   ]);
   for (let round = 0; round < rounds; round += 1) {
     for (const measured of all) {

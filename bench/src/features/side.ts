@@ -52,7 +52,7 @@ export class Side implements AsyncDisposable {
     return [...working];
   }
 
-  /** Starts the timed process, and spends `cpuMs` on each case. */
+  /** Starts the timed process, and spends up to `cpuMs` on each case. */
   async warmUp(cases: readonly Case[], cpuMs: number): Promise<void> {
     if (cases.length === 0) return;
     this.#contender = await this.#start(process.env);
