@@ -1,6 +1,6 @@
 // Describes a running server to the processes that call it.
 
-/** The number of overrides in each service that has any. */
+/** The number of overrides, by the name of the server. */
 export const OVERRIDES = { fewOverrides: 1_000, manyOverrides: 200_000 };
 /** The policy that has those overrides. */
 export const CUSTOMERS_POLICY = "saas";

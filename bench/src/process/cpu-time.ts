@@ -3,12 +3,14 @@
 import { readdirSync, readFileSync } from "node:fs";
 
 const TICK_MS = 10;
+/** Positions of a user time in /proc/PID/stat, counted from the field after the name. The system time follows it. */
+const OWN_TIMES = 11;
+const ENDED_CHILDREN_TIMES = 13;
 
 /** Returns the processor time of a process; NaN if the system does not provide it. */
 export function cpuMsOf(pid: number): number {
   try {
-    const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]!.split(" ");
-    return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
+    return readStatMs(pid, OWN_TIMES);
   } catch {
     return Number.NaN;
   }
@@ -16,8 +18,12 @@ export function cpuMsOf(pid: number): number {
 
 /** Returns the processor time of this process's children that have ended. */
 export function endedChildrenCpuMs(): number {
-  const fields = readFileSync("/proc/self/stat", "utf8").split(") ")[1]!.split(" ");
-  return (Number(fields[13]) + Number(fields[14])) * TICK_MS;
+  return readStatMs(process.pid, ENDED_CHILDREN_TIMES);
+}
+
+function readStatMs(pid: number, userField: number): number {
+  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]!.split(" ");
+  return (Number(fields[userField]) + Number(fields[userField + 1])) * TICK_MS;
 }
 
 /**

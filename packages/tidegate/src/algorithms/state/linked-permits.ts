@@ -14,7 +14,7 @@ const EMPTY_BYTES = 340;
 const PERMIT_BYTES = 160;
 
 export class LinkedPermits implements Permits {
-  /** The permits by id, and by expiry. Stores read these two to save the permits, but only this class changes them. */
+  /** The permits by id, and by expiry. Only this class changes them. */
   readonly held = new Map<string, LinkedPermit>();
   readonly list = new LinkedList<LinkedPermit>();
   /**

@@ -26,6 +26,7 @@ export class HandlerState {
 
   /** Calls `listener` when the handler ends; at once if it is not running. There can be only one listener. */
   onceEnded(listener: () => void): void {
+    // This call may find that the handler has ended.
     if (this.#isRunning) this.#beforeWait?.();
     if (this.#isRunning) {
       this.#onEnd = listener;

@@ -50,13 +50,11 @@ export function watchExchange(
         return () => {};
       }
 
-      let isListening = true;
       const stopListening = () => {
-        isListening = false;
+        res.off("close", onClose);
         stopListeningToSocket();
       };
       const onClose = markAsOwn(() => {
-        if (!isListening) return;
         stopListening();
         listener();
       });
@@ -65,10 +63,7 @@ export function watchExchange(
       // HTTP/2, or, before Node 24, if it is pipelined and waits for an earlier one.
       res.on("close", onClose);
       const stopListeningToSocket = onSocketClose(socket, onClose);
-      return () => {
-        stopListening();
-        res.off("close", onClose);
-      };
+      return stopListening;
     },
   };
 }
