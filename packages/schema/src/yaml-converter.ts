@@ -3,6 +3,8 @@
 // Once the budget is exceeded, every step returns an empty value without descending, and the result is discarded.
 //
 // Some maps are lenient: they may inherit the entries of other maps, their bases, by a merge key (`<<: *defaults`).
+// If the whole file is lenient, its entries apply in the order of the text, as in envoyproxy/ratelimit. So a merge key
+// also overwrites the entries above it.
 
 import { describeProblem } from "tidegate/internal/options";
 import type { Path } from "./parse.ts";
@@ -12,6 +14,7 @@ import {
   ROOT,
   type SkippedKey,
   type YamlEntries,
+  type YamlEntry,
   type YamlTree,
 } from "./yaml-tree.ts";
 
@@ -24,7 +27,12 @@ export interface ConversionOptions {
   readonly maxValues: number;
   /** Whether the map at a path is read as Envoy's tools do: with merge keys, and without keys that have no value. */
   readonly isLenient?: (path: Path) => boolean;
+  /** Whether a map at this path adds to an inherited or earlier map of the same name, instead of replacing it. */
+  readonly extendsMaps?: (path: Path) => boolean;
 }
+
+/** For each name in a lenient map, its inherited and written entries in the order in which they apply. */
+type Assignments = Map<string | number, YamlEntry[]>;
 
 export interface Conversion {
   /** Undefined if the file is too large or too deep. */
@@ -79,6 +87,7 @@ class YamlConverter {
   /** The data of each anchor and its cost, by `#cacheKeyOf`. */
   readonly #anchored = new Map<string, { readonly data: unknown; readonly cost: number }>();
   readonly #mergedEntries = new Map<NodeId, YamlEntries>();
+  readonly #assignmentsByMap = new Map<NodeId, Assignments>();
   readonly #budget: Budget;
 
   constructor(source: YamlSource, tree: YamlTree, options: ConversionOptions) {
@@ -129,23 +138,20 @@ class YamlConverter {
       const items = this.#tree.listEntries(node);
       return Array.from(items, ([index, { value }]) => this.#convert(value, [...path, index]));
     }
-    const entries = this.#collectMapEntries(node, path);
+    if (this.#options.isLenient?.(path)) return this.#buildLenientMap([node], path);
+
+    const entries = this.#rejectMergeKey(this.#readMap(node, path).entries);
     return Object.fromEntries(
       Array.from(entries, ([name, { value }]) => [name, this.#convert(value, [...path, name])]),
     );
   }
 
-  #collectMapEntries(map: NodeId, path: Path): YamlEntries {
-    const { entries, skipped } = this.#tree.readMap(map);
-    for (const key of skipped) this.#reportSkipped(key, path);
+  #readMap(map: NodeId, path: Path) {
+    const read = this.#tree.readMap(map);
+    for (const key of read.skipped) this.#reportSkipped(key, path);
 
-    this.#budget.pay(entries.size, map, path);
-    if (this.#budget.isExceeded) return new Map();
-
-    if (!this.#options.isLenient?.(path)) return this.#rejectMergeKey(entries);
-    const merged = this.#resolveMergeKey(entries, path);
-    this.#mergedEntries.set(map, merged);
-    return merged;
+    this.#budget.pay(read.entries.size + read.skipped.length, map, path);
+    return this.#budget.isExceeded ? { entries: new Map(), written: [] } : read;
   }
 
   #reportSkipped(skipped: SkippedKey, path: Path): void {
@@ -158,8 +164,9 @@ class YamlConverter {
     const wrong = `is written twice, first in line ${line}`;
     const message = describeProblem({ path: [...path, skipped.name], wrong });
     const offset = this.#tree.offsetOf(skipped.key);
-    if (this.#tree.isLenient) this.#source.warn(offset, `${message}; the last one counts`);
-    else this.#source.report(offset, message);
+    if (!this.#tree.isLenient) this.#source.report(offset, message);
+    else if (skipped.name !== MERGE_KEY)
+      this.#source.warn(offset, `${message}; the last one counts`);
   }
 
   /** Returns the other entries of a map that is not lenient. */
@@ -171,46 +178,91 @@ class YamlConverter {
     return new Map(withoutMergeKey(entries));
   }
 
-  /** Returns the inherited and the written entries of a lenient map, except for those without a value. */
-  #resolveMergeKey(entries: YamlEntries, path: Path): YamlEntries {
-    const merge = entries.get(MERGE_KEY);
-    const inherited = merge ? this.#collectInherited(merge.value, path) : [];
+  /** Builds one map from several that extend each other. It leaves out the entries without a value. */
+  #buildLenientMap(maps: readonly NodeId[], path: Path): unknown {
+    const assignments: Assignments = new Map();
+    for (const map of maps) assignAll(assignments, this.#collectAssignments(map, path));
 
-    const merged = new Map([...inherited, ...withoutMergeKey(entries)]);
-    for (const [name, { value }] of merged) {
-      if (this.#tree.readScalar(value) === null) merged.delete(name);
+    const merged: YamlEntries = new Map();
+    for (const [name, entries] of assignments) {
+      const last = entries.at(-1)!;
+      if (this.#tree.readScalar(last.value) !== null) merged.set(name, last);
     }
-    return merged;
+    this.#mergedEntries.set(maps.at(-1)!, merged);
+
+    return Object.fromEntries(
+      Array.from(merged.keys(), (name) => [
+        name,
+        this.#convertAssigned(assignments.get(name)!, [...path, name]),
+      ]),
+    );
+  }
+
+  #convertAssigned(entries: readonly YamlEntry[], path: Path): unknown {
+    const values = entries.map(({ value }) => value);
+    const finalMaps = values.slice(values.findLastIndex((value) => !this.#tree.isMap(value)) + 1);
+
+    const isExtended = finalMaps.length > 1 && this.#options.extendsMaps?.(path);
+    return isExtended
+      ? this.#buildLenientMap(finalMaps, path)
+      : this.#convert(values.at(-1)!, path);
+  }
+
+  #collectAssignments(map: NodeId, path: Path): Assignments {
+    const { entries, written } = this.#readMap(map, path);
+    const mergeKeyFirst = [...entries].sort(
+      ([a], [b]) => Number(b === MERGE_KEY) - Number(a === MERGE_KEY),
+    );
+
+    const assignments: Assignments = new Map();
+    for (const [name, entry] of this.#tree.isLenient ? written : mergeKeyFirst) {
+      if (name === MERGE_KEY) assignAll(assignments, this.#collectInherited(entry.value, path));
+      else assignAll(assignments, [[name, [entry]]]);
+    }
+
+    for (const [name, entry] of withoutMergeKey(entries)) {
+      if (assignments.get(name)!.at(-1) === entry) continue;
+      const wrong = "is overwritten by the << below it, as in envoyproxy/ratelimit";
+      const message = describeProblem({ path: [...path, name], wrong, remedy: "move the << up" });
+      this.#source.warn(this.#tree.offsetOf(entry.key), message);
+    }
+    this.#assignmentsByMap.set(map, assignments);
+    return assignments;
   }
 
   /** @param bases the value of a merge key: a map, or a list of maps in which the earlier ones win. */
-  #collectInherited(bases: NodeId, path: Path): YamlEntries {
+  #collectInherited(bases: NodeId, path: Path): Assignments {
     const maps = this.#tree.isList(bases)
       ? Array.from(this.#tree.listEntries(bases).values(), ({ value }) => value).reverse()
       : [bases];
 
-    const inherited: YamlEntries = new Map();
+    const inherited: Assignments = new Map();
     for (const map of maps) {
-      if (!this.#tree.isMap(map)) {
-        this.#report(map, "<< must be followed by a map, or a list of maps");
-        continue;
-      }
-      for (const [name, entry] of this.#resolveBase(map, path)) inherited.set(name, entry);
+      if (this.#tree.isMap(map)) assignAll(inherited, this.#resolveBase(map, path));
+      else this.#report(map, "<< must be followed by a map, or a list of maps");
     }
     return inherited;
   }
 
   /**
    * Returns the entries of a base, including those that it inherits itself. Converting it like any map records them in
-   * `#mergedEntries`, and pays for them. Its data is not needed: the inheriting map converts the entries that it keeps.
+   * `#assignmentsByMap`, and pays for them. The inheriting map converts the entries that it keeps.
    */
-  #resolveBase(base: NodeId, path: Path): YamlEntries {
+  #resolveBase(base: NodeId, path: Path): Assignments {
     this.#convert(base, [...path, MERGE_KEY]);
-    return this.#mergedEntries.get(base) ?? new Map();
+    return (this.#budget.isExceeded ? undefined : this.#assignmentsByMap.get(base)) ?? new Map();
   }
 
   #report(node: NodeId, message: string): void {
     this.#source.report(this.#tree.offsetOf(node), message);
+  }
+}
+
+function assignAll(target: Assignments, later: Iterable<[string | number, YamlEntry[]]>): void {
+  for (const [name, entries] of later) {
+    const assigned = target.get(name) ?? [];
+    for (const entry of entries) assigned.push(entry);
+    target.set(name, assigned);
   }
 }
 

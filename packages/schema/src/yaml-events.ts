@@ -32,8 +32,13 @@ export const HAS_NO_BREAK_SPACE =
 /**
  * Returns undefined after a report. It may edit the source.
  * @param isLenient whether lines within quotes need no indentation, as in Envoy's files.
+ * @param dropRest is called if text follows a complete document. It returns whether it has removed that text.
  */
-export function readEvents(source: YamlSource, isLenient: boolean): Event[] | undefined {
+export function readEvents(
+  source: YamlSource,
+  isLenient: boolean,
+  dropRest?: (offset: number) => boolean,
+): Event[] | undefined {
   // If a line in brackets is not indented, it is more likely that a bracket above it was never closed.
   let firstSuspect: FileProblem | undefined;
   const repairsByLine = new Map<number, Repair["kind"]>();
@@ -47,13 +52,16 @@ export function readEvents(source: YamlSource, isLenient: boolean): Event[] | un
       return undefined;
     }
 
-    const repair = findRepair(source.text, result);
+    const offset = result.mark?.position ?? 0;
+    const repair =
+      findRepair(source.text, result) ??
+      (isLenient ? findLenientRepair(source.text, result) : undefined);
     if (repair === undefined) {
+      if (result.reason.startsWith("end of the stream") && dropRest?.(offset)) continue;
       source.problems.push(firstSuspect ?? explainSyntaxError(source, result));
       return undefined;
     }
 
-    const offset = result.mark?.position ?? 0;
     if (repair.kind === "indentation" && !"]}".includes(source.text[offset]!)) {
       firstSuspect ??= explainSyntaxError(source, result);
     }
@@ -80,14 +88,46 @@ function findRepair(text: string, { reason, mark }: YAMLException): Repair | und
 
   const around = text.slice(at - 1, at + 1);
   // A comment has no space before it.
-  if (/^["'\]}]#$/.test(around)) {
-    return { kind: "character", edits: [{ start: at, end: at, text: " " }] };
-  }
+  if (/^["'\]}]#$/.test(around)) return replace(at, at, " ");
   // An apostrophe is escaped in double quotes.
-  if (around === "\\'" && reason.includes("escape")) {
-    return { kind: "character", edits: [{ start: at - 1, end: at, text: "" }] };
-  }
+  if (around === "\\'" && reason.includes("escape")) return replace(at - 1, at, "");
   return undefined;
+}
+
+/** Like findRepair(), for the forms that only Envoy's files may have. */
+function findLenientRepair(text: string, { mark }: YAMLException): Repair | undefined {
+  const at = mark?.position ?? 0;
+  const lineStart = at - (mark?.column ?? 0);
+  const [before, after] = [text.slice(lineStart, at), text.slice(at, at + 2)];
+
+  // A comment directly follows an opening bracket, a comma or the start of a block scalar.
+  if (after.startsWith("#") && /\S$/.test(before)) return replace(at, at, " ");
+
+  // In brackets, a value is a dash or ends in a colon: { value: 2001:db8:: }
+  const value = /: +(?<start>[\w./][^,[\]{}]*)?$/.exec(before.slice(before.lastIndexOf(": ")));
+  if (value && /^[-:][,\]}]$/.test(after)) {
+    const start = at - (value.groups?.start?.length ?? 0);
+    return replace(start, at + 1, JSON.stringify(text.slice(start, at + 1)));
+  }
+
+  // An alias is a key. YAML 1.2 takes the colon for a part of its name.
+  const colon = /(?<=\*[\w-]+): +$/.exec(before);
+  if (colon) return replace(lineStart + colon.index, lineStart + colon.index, " ");
+
+  // A block scalar starts in the line below its key, without indentation.
+  const lineAbove = text
+    .slice(0, lineStart)
+    .trimEnd()
+    .split(/[\r\n]/)
+    .at(-1)!;
+  const keyColumn = /^[ -]*(?=\w+:$)/.exec(lineAbove)?.[0].length;
+  if (/^[|>]/.test(after) && before.trim() === "" && before.length === keyColumn)
+    return replace(at, at, " ");
+  return undefined;
+}
+
+function replace(start: number, end: number, text: string): Repair {
+  return { kind: "character", edits: [{ start, end, text }] };
 }
 
 /** If one closing bracket is not indented, the later ones are probably not either. One pass repairs them all. */

@@ -57,6 +57,11 @@ export class YamlSource {
     this.#lineStarts = undefined;
   }
 
+  truncate(length: number): void {
+    this.#text = this.#text.slice(0, length);
+    this.#lineStarts = undefined;
+  }
+
   #findLine(offset: number): { line: number; start: number } {
     this.#lineStarts ??= [
       0,

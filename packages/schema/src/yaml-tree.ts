@@ -8,6 +8,7 @@
 
 import { CORE_SCHEMA, EVENT_ID, type Event, getScalarValue, SCALAR_STYLE } from "js-yaml";
 import { adviseOnDuration, redactText } from "tidegate/internal/options";
+import { decodeText } from "./text.ts";
 import { Unquoted } from "./values.ts";
 import { findOffset, NO_OFFSET } from "./yaml-offsets.ts";
 import type { YamlSource } from "./yaml-source.ts";
@@ -23,6 +24,8 @@ export interface YamlEntry {
 
 /** By the name of the key, or by the index in a list. */
 export type YamlEntries = Map<string | number, YamlEntry>;
+
+export type NamedEntry = readonly [name: string, entry: YamlEntry];
 
 /** A key of a map that gives no entry. */
 export type SkippedKey =
@@ -102,6 +105,8 @@ export class YamlTree {
     if (!this.isLenient && adviseOnDuration(text) !== undefined) return new Unquoted(text, text);
 
     const tag = this.#readTag(event);
+    if (tag === "!!binary") return decodeText(Buffer.from(text, "base64"));
+
     const isString =
       tag === undefined ? event.style !== SCALAR_STYLE.PLAIN : !TAGS_OF_PLAIN_VALUES.includes(tag);
     if (isString) return text;
@@ -121,10 +126,14 @@ export class YamlTree {
     return entries;
   }
 
-  /** Returns the entries of a map, and the keys that it has skipped. */
-  readMap(map: NodeId): { entries: YamlEntries; skipped: SkippedKey[] } {
+  /**
+   * Returns the entries of a map, and the keys that it has skipped. In a lenient tree, `written` has all entries in the
+   * order of the text, including the repeated ones.
+   */
+  readMap(map: NodeId): { entries: YamlEntries; skipped: SkippedKey[]; written: NamedEntry[] } {
     const entries: YamlEntries = new Map();
     const skipped: SkippedKey[] = [];
+    const written: NamedEntry[] = [];
 
     const keys = this.#listChildren(map).filter((_, position) => position % 2 === 0);
     for (const key of keys) {
@@ -137,9 +146,12 @@ export class YamlTree {
       const earlier = entries.get(name);
       if (earlier) skipped.push({ reason: "repeated", key, name, first: earlier.key });
       if (earlier && !this.isLenient) continue;
-      entries.set(name, { key, value: this.#resolveAlias(this.#endOf(key)) });
+
+      const entry = { key, value: this.#resolveAlias(this.#endOf(key)) };
+      entries.set(name, entry);
+      if (this.isLenient) written.push([name, entry]);
     }
-    return { entries, skipped };
+    return { entries, skipped, written };
   }
 
   /** Each child begins at the end of the one before it. */
@@ -165,7 +177,7 @@ export class YamlTree {
   }
 
   #readKey(node: NodeId): string | undefined {
-    const event = this.#events[node];
+    const event = this.#events[this.isLenient ? this.#resolveAlias(node) : node];
     return event?.type === EVENT_ID.SCALAR ? getScalarValue(this.#source.text, event) : undefined;
   }
 
@@ -178,8 +190,7 @@ export class YamlTree {
     if (!("tagStart" in event)) return;
 
     const tag = this.#readTag(event);
-    if (tag === undefined || tag === "!!str") return;
-    if (this.isLenient && tag !== "!!binary") return;
+    if (tag === undefined || tag === "!!str" || this.isLenient) return;
     this.#source.report(
       event.tagStart,
       `tags such as ! and !! are not supported: ${redactText(tag)}`,

@@ -8,10 +8,13 @@ import type { Path, SchemaProblem } from "./parse.ts";
 import { decodeText, HAS_INVALID_BYTES, hasInvalidBytes, REPLACEMENT } from "./text.ts";
 import { type ConversionOptions, convertTree } from "./yaml-converter.ts";
 import { findNoBreakSpace, HAS_NO_BREAK_SPACE, isPlain, readEvents } from "./yaml-events.ts";
+import { readFirstDocument } from "./yaml-first-document.ts";
 import { YamlSource } from "./yaml-source.ts";
 import { DOCUMENT, type NodeId, ROOT, type YamlEntries, YamlTree } from "./yaml-tree.ts";
 
 const DEFAULT_MAX_BYTES = 2 ** 20;
+/** YAML 1.1 has these besides CR and LF. */
+const FURTHER_LINE_BREAKS = /[\u0085\u2028\u2029]/g;
 
 export interface YamlOptions extends ConversionOptions {
   /** The content that an empty file lacks, for its message, such as "`domain`". */
@@ -107,7 +110,13 @@ export function readYamlDocuments(
 /** The result has a problem if the file is too large. */
 function decode(name: string, bytes: Uint8Array, options: YamlOptions): YamlSource {
   const { maxBytes = DEFAULT_MAX_BYTES } = options;
-  if (bytes.length <= maxBytes) return new YamlSource(name, decodeText(bytes));
+  if (bytes.length <= maxBytes) {
+    const text = decodeText(bytes);
+    return new YamlSource(
+      name,
+      options.isLenient?.([]) ? text.replace(FURTHER_LINE_BREAKS, "\n") : text,
+    );
+  }
 
   const unread = new YamlSource(name, "");
   unread.report(0, `the file must have ${maxBytes} bytes at most, got ${bytes.length}`);
@@ -121,7 +130,7 @@ function parseTree(
   options: YamlOptions,
 ): YamlTree | undefined {
   const isLenient = options.isLenient?.([]) ?? false;
-  const events = readEvents(source, isLenient);
+  const events = isLenient ? readFirstDocument(source) : readEvents(source, false);
   if (events === undefined) return undefined;
 
   const document = events[DOCUMENT];
@@ -133,7 +142,7 @@ function parseTree(
   const tree = new YamlTree(source, events, { isLenient });
   if (hasInvalidBytes(bytes, source.text)) reportInvalidBytes(source, events);
   reportNoBreakSpace(source, events, isLenient);
-  reportSecondDocument(source, tree, isLenient);
+  reportSecondDocument(source, tree);
 
   for (const directive of isLenient ? [] : document.directives) {
     if (directive.kind !== "yaml" || directive.version === "1.2") continue;
@@ -175,13 +184,11 @@ function searchScalars(
 }
 
 /** A final `---` begins an empty document, which does not count. */
-function reportSecondDocument(source: YamlSource, tree: YamlTree, isLenient: boolean): void {
+function reportSecondDocument(source: YamlSource, tree: YamlTree): void {
   const [, ...laterRoots] = tree.listRoots();
   const root = laterRoots.find((node) => tree.readScalar(node) !== null);
   if (root === undefined) return;
 
   const separator = source.text.lastIndexOf("---", tree.offsetOf(root));
-  if (isLenient)
-    source.warn(separator, "the rest of the file is ignored: move it to a file of its own");
-  else source.report(separator, "the file must contain a single YAML document: remove `---`");
+  source.report(separator, "the file must contain a single YAML document: remove `---`");
 }

@@ -91,7 +91,8 @@ function readTime(value: unknown, field: string, doubts: Set<string>): number | 
   if (atMs > MAX_TIME_MS) return rejectTime(value, field);
   if (atMs < MIN_DATE_MS) {
     doubts.add(
-      'has times that are no dates, so they are read as seconds; for milliseconds, name the field "ms"',
+      'has times that are no dates, so they are read as seconds; for milliseconds, name the field "ms"; ' +
+        "if a spreadsheet has turned dates into numbers, format their column as a date",
     );
   }
   return atMs;

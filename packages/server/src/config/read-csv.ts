@@ -33,8 +33,8 @@ const TITLE_LABEL = new RegExp(
   String.raw`^(?:customers(?: .*)?|(?:${TITLE_WORDS})(?: (?:at|by|on|date))?|[\p{L} ]+:)$`,
   "iu",
 );
-/** A space, or a character without width such as U+200B. */
-const INVISIBLE_EDGE = /^[\s\p{Cf}]|[\s\p{Cf}]$/u;
+/** A space, a control character such as the NUL that pads a column, or a character without width such as U+200B. */
+const INVISIBLE_EDGE = /^[\s\p{Cc}\p{Cf}]|[\s\p{Cc}\p{Cf}]$/u;
 
 /** Ends the reading of a file. */
 export class CsvError extends Error {
@@ -104,18 +104,16 @@ export function hasTitleLabel({ cells }: Cells): boolean {
   return TITLE_LABEL.test(cells.find((cell) => cell !== "") ?? "");
 }
 
-/** Finds the keys that begin or end with an invisible character. They are valid, but rarely meant. */
-export class InvisibleEdges {
+/** Finds the keys that look like other keys. They are valid, but rarely meant. */
+export class LookalikeKeys {
   #first: string | undefined;
   #count = 0;
 
   check(key: string, line: number): void {
-    const edge = INVISIBLE_EDGE.exec(key)?.[0];
-    if (edge === undefined) return;
+    const difference = findInvisibleDifference(key);
+    if (difference === undefined) return;
 
-    const code = edge.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0");
-    const name = edge === " " ? "a space" : `the invisible character U+${code}`;
-    this.#first ??= `${line}: key ${show(key)} begins or ends with ${name}, which requests must have too`;
+    this.#first ??= `${line}: key ${show(key)} ${difference}, which requests must have too`;
     this.#count += 1;
   }
 
@@ -124,6 +122,19 @@ export class InvisibleEdges {
     const total = this.#count > 1 ? ` (${this.#count} keys are like this)` : "";
     return this.#first && `${file}:${this.#first}${total}`;
   }
+}
+
+function findInvisibleDifference(key: string): string | undefined {
+  const edge = INVISIBLE_EDGE.exec(key)?.[0];
+  if (edge === " ") return "begins or ends with a space";
+  if (edge !== undefined) {
+    const code = edge.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0");
+    return `begins or ends with the invisible character U+${code}`;
+  }
+  // macOS writes "ü" as "u" and a combining mark.
+  return key === key.normalize()
+    ? undefined
+    : "has a letter in an unusual form of Unicode (not NFC)";
 }
 
 function readRows(text: string, format: CsvFormat, onRow: (row: Row | BrokenRow) => void): void {

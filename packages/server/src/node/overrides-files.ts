@@ -12,7 +12,7 @@ import { overrideEntries, parsePart, type ReportProblem, whyUnreadable } from "t
 import type { Loading } from "../config/loading.ts";
 import { type CsvRows, nameOverride } from "../config/override-names.ts";
 import { type CsvRow, readCsvRows } from "../config/overrides-csv.ts";
-import { InvisibleEdges } from "../config/read-csv.ts";
+import { LookalikeKeys } from "../config/read-csv.ts";
 import { MAX_FILE_BYTES, readFileUpTo } from "../config/read-file.ts";
 
 /** A file that names the wrong plans may have a problem in each row. */
@@ -44,15 +44,15 @@ export function appendOverrideRows(
   }
 
   const problems = new RowProblems(file, loading);
-  const invisibleEdges = new InvisibleEdges();
+  const lookalikes = new LookalikeKeys();
   const syntaxError = readCsvRows(bytes, Object.keys(plans), (row, line) => {
-    invisibleEdges.check(row.key, line);
+    lookalikes.check(row.key, line);
     for (const message of tryToAdd(row, line)) problems.report(message, line);
   });
   if (syntaxError !== undefined) problems.report(syntaxError.message, syntaxError.line);
   problems.reportTotalIfCut();
 
-  const warning = invisibleEdges.describe(file);
+  const warning = lookalikes.describe(file);
   if (warning !== undefined) loading.warnings.push(warning);
 
   loading.csvRows.set(name, list.positions);

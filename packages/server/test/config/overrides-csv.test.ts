@@ -102,6 +102,14 @@ test("a key with an invisible end gets a warning with its line", async () => {
 
   const pasted = await loadWithCsv("key,plan\n\u200bacme,pro");
   assert.match(pasted.warnings.join("\n"), /^c.csv:2: key .* U\+200B/m);
+
+  const fixedWidth = await loadWithCsv("key,plan\nacme\0\0,pro");
+  assert.match(fixedWidth.warnings.join("\n"), /^c.csv:2: key .* U\+0000/m);
+});
+
+test("a key with a combining accent gets a warning with its line", async () => {
+  const { warnings } = await loadWithCsv("key,plan\nm\u00fcller,pro\nmu\u0308ller,pro");
+  assert.match(warnings.join("\n"), /^c.csv:3: key .*\(not NFC\), which requests must have too$/m);
 });
 
 test("exported keys that resemble a missing value or a rounded number are read back", async () => {

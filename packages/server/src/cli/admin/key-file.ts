@@ -10,7 +10,7 @@ import {
   CsvError,
   type CsvFormat,
   hasTitleLabel,
-  InvisibleEdges,
+  LookalikeKeys,
   readCell,
   readCsv,
 } from "../../config/read-csv.ts";
@@ -28,7 +28,7 @@ const NEEDS_HEADER =
 export async function readKeyFile(file: string, context: Context): Promise<string[]> {
   const name = file === "-" ? "the standard input" : file;
   const keys = new Set<string>();
-  const invisibleEdges = new InvisibleEdges();
+  const lookalikes = new LookalikeKeys();
   let hasHeader = true;
 
   const format: CsvFormat = {
@@ -46,7 +46,7 @@ export async function readKeyFile(file: string, context: Context): Promise<strin
   const problem = readCsv(await readBytes(file, context), format, (row) => {
     const key = readCell(row, "key");
     if (key === "") throw new CsvError("the row has no key", row.line);
-    invisibleEdges.check(key, row.line);
+    lookalikes.check(key, row.line);
     // The file may be an earlier output of the command.
     keys.add(hasHeader ? unescapeFormula(key) : key);
   });
@@ -54,7 +54,7 @@ export async function readKeyFile(file: string, context: Context): Promise<strin
   // The program in front of a pipe may have failed.
   if (keys.size === 0) throw new Error(`${name} has no keys`);
 
-  const warning = invisibleEdges.describe(name);
+  const warning = lookalikes.describe(name);
   if (warning !== undefined) context.stderr.write(`warning: ${warning}\n`);
   return [...keys];
 }

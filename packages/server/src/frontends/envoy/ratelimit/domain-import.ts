@@ -89,7 +89,8 @@ export class DomainImport {
       rule.original = { isDetailed, showsValue, metadata };
     }
 
-    if (source.share_threshold || isGatewayRoute(source)) rule.shared = true;
+    const isExact = Boolean(value) && !value?.includes("*");
+    if ((source.share_threshold && !isExact) || isGatewayRoute(source)) rule.shared = true;
 
     return {
       fields: rule,

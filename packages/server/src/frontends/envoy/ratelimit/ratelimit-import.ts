@@ -28,6 +28,8 @@ export const YAML_OPTIONS = {
   maxBytes: 8 * 2 ** 20,
   maxValues: 500_000,
   isLenient: () => true,
+  // Go decodes a second map into the struct that the first has filled. The values in `metadata` are no structs.
+  extendsMaps: (path: Path) => !path.slice(0, -1).includes("metadata"),
 };
 
 export interface ImportedLimits {

@@ -33,9 +33,11 @@ const [YEAR] = UNITS;
 /** The longest window of a limit. */
 export const CENTURY_SECONDS = 100 * YEAR.seconds;
 
+const NOT_EMPTY = /[\s\S]/;
+
 /** An empty unit counts as left out, and becomes null. */
 const unit = checkedText((field, value) => {
-  const word = typeof value === "string" ? value.toLowerCase() : value;
+  const word = typeof value === "string" ? value.toUpperCase().toLowerCase() : value;
   if (word === "") return null;
 
   const name = validateWord(field, word, UNIT_NAMES);
@@ -43,7 +45,8 @@ const unit = checkedText((field, value) => {
 });
 
 /** Go's spellings of a whole number, once its underscores are gone. */
-const GO_INTEGER = /^\+?(?:(?<octal>0[0-7]+)|\d+|0x[\da-f]+|0o[0-7]+|0b[01]+)$/i;
+const GO_INTEGER =
+  /^(?:\+|-(?=0[xob]?0*$))?(?:(?<octal>0[0-7]+)|\d+|0x[\da-f]+|0o[0-7]+|0b[01]+)$/i;
 
 /** A whole number as the YAML parser of envoyproxy/ratelimit reads it: 10_00 is a thousand, and 010 is eight. */
 function goInteger(min: number, max: number): Schema<number> {
@@ -53,7 +56,7 @@ function goInteger(min: number, max: number): Schema<number> {
     const match = typeof spelling === "string" && GO_INTEGER.exec(spelling.replaceAll("_", ""));
     if (!match) return parsePart(schema, input, report);
 
-    const digits = match[0].replace("+", "");
+    const digits = match[0].replace(/[+-]/, "");
     return parsePart(schema, Number(match.groups?.octal ? `0o${digits}` : digits), report);
   });
 }
@@ -64,7 +67,10 @@ function goText(expected?: string, pattern?: RegExp): Schema<string> {
   return withRun(schema, (input, report) => parsePart(schema, spellingOf(input), report));
 }
 
-const replaced = section({ name: goText("the name of another limit", /./) }, "{ name: basic }");
+const replaced = section(
+  { name: goText("the name of another limit", NOT_EMPTY) },
+  "{ name: basic }",
+);
 
 const limitEntries = {
   unit: optional(unit),
@@ -135,7 +141,7 @@ const plainData: Schema<unknown> = checked((_, value) => {
 }, ANY_JSON);
 
 const ruleEntries = {
-  key: goText("a name such as user", /./),
+  key: goText("a name such as user", NOT_EMPTY),
   value: optional(goText()),
   rate_limit: optional(rateLimit),
   shadow_mode: optional(looseFlag),
@@ -157,15 +163,15 @@ const descriptors = optional(
 
 const rules: Schema<readonly RatelimitRule[]> = ruleList(
   refine(section({ ...ruleEntries, descriptors }, RULE_EXAMPLE), (rule, report) => {
-    const { value = "" } = rule;
-    if (rule.share_threshold && !value.includes("*")) {
+    const { key, value = "" } = rule;
+    if (rule.share_threshold && !`${key}${value}`.includes("*")) {
       report({ path: ["share_threshold"], wrong: 'needs a value with "*"', got: show(value) });
     }
   }),
 );
 
 export const ratelimitFile = section(
-  { domain: goText("the domain of Envoy's rate limit filter", /./), descriptors },
+  { domain: goText("the domain of Envoy's rate limit filter", NOT_EMPTY), descriptors },
   "{ domain: edge, descriptors: [] }",
 );
 

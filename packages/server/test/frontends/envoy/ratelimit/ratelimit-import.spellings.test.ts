@@ -27,6 +27,11 @@ for (const [quirk, content] of Object.entries({
   "a comment without a space": CLEAN.replace("user", '"user"#comment'),
   "brackets without indentation":
     "domain: edge\ndescriptors: [\n{key: user,\nrate_limit: {unit: HOUR, requests_per_unit: 4096}}\n]\n",
+  "a comment directly after a bracket or a comma":
+    "domain: edge\ndescriptors: [#a\n  {key: user,#b\n  rate_limit: {unit: hour, requests_per_unit: 4096}}]\n",
+  "a block scalar below its key": CLEAN.replace(" user", "\n    |-#comment\n      user"),
+  "a binary string": CLEAN.replace("user", "!!binary dXNlcg=="),
+  "the line breaks of YAML 1.1": CLEAN.replace("\n", "\u0085").replaceAll("\n", "\u2028"),
   "UTF-16": Buffer.from(`\ufeff${CLEAN}`, "utf16le"),
 })) {
   test(`a file with ${quirk} has the result of the clean one`, () => {
@@ -39,6 +44,31 @@ for (const [part, content, warning] of [
     "a second document",
     `${CLEAN}---\ndomain: other\n`,
     /^f.yaml:7:1: the rest of the file is ignored/,
+  ],
+  [
+    "an invalid second document",
+    `${CLEAN}---\n{{ *a\n`,
+    /^f.yaml:7:1: the rest of the file is ignored/,
+  ],
+  [
+    "a note after the end marker",
+    `${CLEAN}...\nnote: [\n`,
+    /^f.yaml:7:1: the rest of the file is ignored/,
+  ],
+  [
+    "a line left of the first key",
+    `${CLEAN.replace(/^(?=.)/gm, " ")}domain: other\n`,
+    /^f.yaml:7:1: the rest of the file is ignored/,
+  ],
+  [
+    "a surplus brace",
+    "{domain: edge, descriptors: [{key: user, rate_limit: {unit: hour, requests_per_unit: 4096}}]}\n}",
+    /^f.yaml:2:1: the rest of the file is ignored/,
+  ],
+  [
+    "a value above a merge key that has it too",
+    `${CLEAN.replace("4096", "7")}      <<: { requests_per_unit: 4096 }\n`,
+    /^f.yaml:6:7: .*requests_per_unit is overwritten by the << below it/,
   ],
   [
     "the first of two equal keys",
@@ -58,6 +88,65 @@ for (const [part, content, warning] of [
     assert.match(warnings.join("\n"), warning);
   });
 }
+
+const BASES = `domain: edge
+descriptors:
+  - &rule { &word key: a, rate_limit: &limit { unit: day, requests_per_unit: 2, name: basic } }
+`;
+
+for (const [quirk, written, meant] of [
+  [
+    "a limit that extends an inherited one",
+    "{ <<: *rule, key: b, rate_limit: { unit: hour } }",
+    "{ key: b, rate_limit: { unit: hour, requests_per_unit: 2, name: basic } }",
+  ],
+  [
+    "a limit that removes an inherited field",
+    "{ <<: *rule, key: b, rate_limit: { name: ~ } }",
+    "{ key: b, rate_limit: { unit: day, requests_per_unit: 2 } }",
+  ],
+  [
+    "a limit in two parts",
+    "{ key: b, rate_limit: { unit: hour }, rate_limit: { requests_per_unit: 5 } }",
+    "{ key: b, rate_limit: { unit: hour, requests_per_unit: 5 } }",
+  ],
+  [
+    "two merge keys",
+    "{ key: b, rate_limit: { <<: *limit, <<: { unit: hour } } }",
+    "{ key: b, rate_limit: { unit: hour, requests_per_unit: 2, name: basic } }",
+  ],
+  ["an alias as a key", "{ *word: b }", "{ key: b }"],
+  ["a dash as its value", "{ key: b, value: -}", '{ key: b, value: "-" }'],
+  [
+    "a value that ends in a colon",
+    "{ value: 2001:db8::, key: b }",
+    '{ key: b, value: "2001:db8::" }',
+  ],
+  [
+    "a signed zero",
+    "{ key: b, rate_limit: { unit: day, requests_per_unit: -0x0 } }",
+    "{ key: b, rate_limit: { unit: day, requests_per_unit: 0 } }",
+  ],
+  [
+    "share_threshold for a key with a star",
+    "{ key: b*, value: c, share_threshold: true }",
+    "{ key: b*, value: c }",
+  ],
+]) {
+  test(`a rule with ${quirk} means what it does there`, () => {
+    const { problems, policies, domains } = importFile(`${BASES}  - ${written}\n`);
+
+    assert.deepEqual(
+      { problems, policies, domains, warnings: [] },
+      importFile(`${BASES}  - ${meant}\n`),
+    );
+    assert.deepEqual(problems, []);
+  });
+}
+
+test("a mistake within the first document is not ignored", () => {
+  assert.match(importFile(`${CLEAN}- key: other\n`).problems[0]!.message, /^not valid YAML/);
+});
 
 test("an unlimited rule may have an unknown unit", () => {
   assert.deepEqual(
