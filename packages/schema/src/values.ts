@@ -75,7 +75,13 @@ export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
         // The library would show the content of a map or a list, which may be long or secret.
         const shown =
           typeof value === "object" ? { ...problem, got: describeKind(value) } : problem;
-        report({ ...shown, path: [] });
+        const isQuotedNumber =
+          keywords.type === "integer" && typeof value === "string" && /^\d+$/.test(value);
+        report(
+          isQuotedNumber
+            ? { ...shown, path: [], remedy: "remove the quotes" }
+            : { ...shown, path: [] },
+        );
       },
     );
   });

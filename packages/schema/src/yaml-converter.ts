@@ -19,7 +19,7 @@ import {
 } from "./yaml-tree.ts";
 
 /** Enough for 32 levels of Envoy's descriptors, each with a map and a list. */
-const MAX_DEPTH = 72;
+export const MAX_DEPTH = 72;
 const MERGE_KEY = "<<";
 
 export interface ConversionOptions {

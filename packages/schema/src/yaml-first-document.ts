@@ -14,14 +14,15 @@ export function readFirstDocument(source: YamlSource): Event[] | undefined {
   const content = CONTENT.exec(source.text);
   if (content === null) return readEvents(source, true);
 
-  const markerOffset = source.text.slice(content.index + 1).search(/[\r\n](?:---|\.\.\.)(?!\S)/);
-  if (markerOffset >= 0) cutOff(source, content.index + markerOffset + 2);
+  const marker = source.text.matchAll(MARKER).find(({ index }) => index > content.index);
+  if (marker !== undefined) cutOff(source, marker.index);
 
   // Without a marker, a document ends at its closing brace, at a directive, or at a line left of its first key.
   const { indent = "", first } = content.groups!;
   return readEvents(source, true, (offset) => {
     const { column } = source.positionAt(offset);
-    const isEnd = first === "{" || source.text[offset] === "%" || column <= indent.length;
+    const isDirective = /^%(?:YAML|TAG) /.test(source.text.slice(offset));
+    const isEnd = first === "{" || isDirective || column <= indent.length;
     if (isEnd) cutOff(source, offset);
     return isEnd;
   });

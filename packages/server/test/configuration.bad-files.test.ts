@@ -237,7 +237,7 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
   {
     name: "port a string",
     text: `${POLICIES}ports: { admin: "8082" }\n`,
-    problems: [`2:17: ports.admin must be ${PORT}, got "8082"`],
+    problems: [`2:17: ports.admin must be ${PORT}, got "8082"; remove the quotes`],
   },
   {
     name: "port a fraction",

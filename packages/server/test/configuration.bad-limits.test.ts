@@ -70,7 +70,7 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
   {
     name: "capacity a string",
     text: fileWithLimit('{ algorithm: token-bucket, capacity: "9", refill: 1/s }'),
-    problems: [`1:66: ${PATH}.capacity must be a positive integer, got "9"`],
+    problems: [`1:66: ${PATH}.capacity must be a positive integer, got "9"; remove the quotes`],
   },
   {
     name: "capacity with misplaced underscores",

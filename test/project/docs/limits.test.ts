@@ -15,6 +15,7 @@ import { MAX_LINE_LENGTH } from "tidegate-schema/text";
 import { test } from "vitest";
 import { HISTORY_BYTES } from "../../../packages/control/src/changes/sync/compactor.ts";
 import { MAX_CALLERS, ReplayRoom } from "../../../packages/replay/src/logs/replay-room.ts";
+import { MAX_DEPTH } from "../../../packages/schema/src/yaml-converter.ts";
 import { MAX_BATCH, MAX_CALL_BYTES } from "../../../packages/server/src/calls/requests.ts";
 import { MAX_POLICY_BYTES } from "../../../packages/server/src/cli/admin/policy-file.ts";
 import { KEY_BYTES, maxBytesOf } from "../../../packages/server/src/cli/command-room.ts";
@@ -22,15 +23,18 @@ import {
   MAX_CREDENTIAL_BYTES,
   MAX_FILE_BYTES,
 } from "../../../packages/server/src/config/read-file.ts";
+import { ADMIN_ROUTES } from "../../../packages/server/src/frontends/admin/admin-routes.ts";
 import { MAX_OVERRIDES } from "../../../packages/server/src/frontends/admin/edits/request-bodies.ts";
 import { YAML_OPTIONS } from "../../../packages/server/src/frontends/envoy/ratelimit/ratelimit-import.ts";
 import { MAX_MESSAGE_BYTES as MAX_XDS_BYTES } from "../../../packages/server/src/frontends/envoy/xds/split-messages.ts";
+import { MAX_CALLS } from "../../../packages/server/src/frontends/http/batch-schemas.ts";
 import { DEFAULT_MAX_BYTES } from "../../../packages/server/src/net/http/receive-json.ts";
 import { MAX_MESSAGE_BYTES } from "../../../packages/server/src/net/http2/request-messages.ts";
 import * as log from "../../../packages/server/src/node/changes/log-capacity.ts";
 import { MAX_LIMITS } from "../../../packages/tidegate/src/algorithms/limits.ts";
 import { maxUsageKeys } from "../../../packages/tidegate/src/calls/usage/read-all.ts";
 import { MAX_CARRIED_GRANTS } from "../../../packages/tidegate/src/policy/grants/carried-grants.ts";
+import { MAX_PATTERN_LENGTH } from "../../../packages/tidegate/src/policy/overrides/end-hashes.ts";
 import {
   MAX_KEY_LENGTH,
   MAX_LIST_REQUESTS,
@@ -94,7 +98,11 @@ test("the table of limits has the numbers of the code", () => {
   const policies = inFile("policy");
   const expected = [
     ["`tidegate.yaml`, and each `overridesFile`", ...fixed(size(MAX_FILE_BYTES))],
-    ["a file in Envoy's format", ...fixed(size(YAML_OPTIONS.maxBytes))],
+    [
+      "a file in Envoy's format",
+      ...fixed(`${size(YAML_OPTIONS.maxBytes)}; ${count(YAML_OPTIONS.maxValues)} keys and values`),
+    ],
+    ["levels of maps and lists in YAML", ...fixed(count(MAX_DEPTH))],
     [
       "a service's file with certificates, a key or a password",
       ...fixed(size(MAX_CREDENTIAL_BYTES)),
@@ -122,14 +130,22 @@ test("the table of limits has the numbers of the code", () => {
         `${size(DEFAULT_MAX_BYTES)}; ${size(MAX_CALL_BYTES)} for \`settle\`, \`extend\` and \`batch\``,
       ),
     ],
+    [
+      "the body of an admin request with many overrides or keys",
+      ...fixed(size(ADMIN_ROUTES["/policies/{policy}/overrides"]!.PATCH!.maxBytes!)),
+    ],
     ["a gRPC message", ...fixed(size(MAX_MESSAGE_BYTES))],
-    ["characters of a key", ...fixed(count(MAX_KEY_LENGTH))],
+    [
+      "characters of a key",
+      ...fixed(`${count(MAX_KEY_LENGTH)}; ${count(MAX_PATTERN_LENGTH)} in an override`),
+    ],
     [
       "requests that decide as one, or in a `usage` call of the API",
       ...fixed(count(MAX_LIST_REQUESTS)),
     ],
     ["`grants` of a request", ...fixed(count(MAX_CARRIED_GRANTS))],
     ["requests in a `checkEach` or `batch` call of the API", ...fixed(count(MAX_BATCH))],
+    ["calls in a `batch`", ...fixed(count(MAX_CALLS))],
     ["keys in `limiter.usage()`", ...byHeap((heap) => about(maxUsageKeys(heap)))],
     [
       "keys in `tidegate usage --keys`",

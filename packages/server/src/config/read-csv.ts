@@ -26,6 +26,9 @@ const NOT_TEXT = "the file is not text: save it as CSV in UTF-8, and do not pack
 
 const IS_NULL = "stands for a missing value: delete the row, or put quotes around the key";
 
+/** Exports write this line above the header, so that Excel splits the cells in any country. */
+const DELIMITER_HINT = /^"?sep=[,;\t]"?$/i;
+
 const TITLE_WORDS =
   "title|report|date|period|source|plans?|customer list|export|exported|generated|created|updated";
 /** The usual first cells of a title, such as "Date", "Exported by", "Customers in May" or "Region:". */
@@ -171,7 +174,7 @@ function readRows(text: string, format: CsvFormat, onRow: (row: Row | BrokenRow)
   function searchHeader(line: Line): void {
     const header = findHeader(line.text, (columns) => format.isHeader(columns, line.number));
     if (header !== undefined) rows = startAtHeader(header);
-    else if (!isBlank(line.text)) title.push(line);
+    else if (!isBlank(line.text) && !DELIMITER_HINT.test(line.text)) title.push(line);
     if (title.length > MAX_TITLE_LINES) rows = startWithoutHeader();
   }
 

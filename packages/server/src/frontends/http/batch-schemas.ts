@@ -8,7 +8,7 @@ import { CALLS } from "../../calls/calls.ts";
 import { boundedList } from "../../calls/request-fields.ts";
 import { catalogSchema } from "./catalog.ts";
 
-const MAX_CALLS = 100;
+export const MAX_CALLS = 100;
 
 /**
  * A call waits for a permit only if the client's timeout is at least this. Otherwise the client could time out,

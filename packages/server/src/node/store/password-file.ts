@@ -13,7 +13,7 @@ export function readPassword(path: string): string {
   const bytes = readFileSync(path);
   const text = decodeText(bytes);
   if (hasInvalidBytes(bytes, text)) throw new Error(`it ${HAS_INVALID_BYTES}`);
-  return text.replace(/[\r\n]+$/, "");
+  return text.replace(/[\r\n]\s*$/, "");
 }
 
 /** Reports a file without a usable password. Returns its full path. */

@@ -165,6 +165,7 @@ test("a file has a key on each line, or a column of keys", async (t) => {
     "ada\rbob\r",
     Buffer.from("\ufeffada\r\nbob\r\n", "utf16le"),
     "Customers in May,\n\nkey,plan\nada ,pro\nkey,plan\nbob,pro\n",
+    "sep=;\nkey;name\nada;Ada\nbob;Bob\n",
     'Name;Key\n"Lovelace; Ada";ada\nBob;bob\n',
   ];
   for (const file of files) {

@@ -9,7 +9,13 @@ function read(password: string | Uint8Array) {
 }
 
 test("a byte order mark and the line breaks at the end are no part of the password", async () => {
-  for (const file of ["p w", "\ufeffp w\r\n", "p w\n\n", Buffer.from("\ufeffp w\r\n", "utf16le")]) {
+  for (const file of [
+    "p w",
+    "\ufeffp w\r\n",
+    "p w\n\n",
+    "p w\n  \n",
+    Buffer.from("\ufeffp w\r\n", "utf16le"),
+  ]) {
     assert.equal(await read(file), "p w");
   }
 });

@@ -145,7 +145,9 @@ for (const [quirk, written, meant] of [
 }
 
 test("a mistake within the first document is not ignored", () => {
-  assert.match(importFile(`${CLEAN}- key: other\n`).problems[0]!.message, /^not valid YAML/);
+  for (const line of ["- key: other", "% a comment"]) {
+    assert.match(importFile(`${CLEAN}${line}\n`).problems[0]!.message, /^not valid YAML/);
+  }
 });
 
 test("an unlimited rule may have an unknown unit", () => {
