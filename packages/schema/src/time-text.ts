@@ -22,14 +22,16 @@ const CLOCK = String.raw`(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)${FRAC
 const COMPACT =
   String.raw`(?<year>(?:19|20)\d\d)(?<month>0[1-9]|1[0-2])(?<day>[0-3]\d)T?` +
   String.raw`(?<hour>[0-2]\d)(?<minute>[0-5]\d)(?:(?<second>[0-6]\d)${FRACTION})?`;
-/** Go adds the zone's abbreviation to its offset. An abbreviation alone is ambiguous. */
-const OFFSET = String.raw`(?:UTC|GMT)?(?<hours>[+-]\d\d)(?::?(?<minutes>\d\d))?(?: [a-z]{3,5})?`;
+/** Go, JavaScript and Java add the zone's name to its offset. An abbreviation alone is ambiguous. */
+const ZONE_NAME = String.raw`(?: [a-z]{3,5}| \([^()]+\)|\[[\w/+-]+\])?`;
+const OFFSET = String.raw`(?:UTC|GMT)?(?<hours>[+-]\d\d)(?::?(?<minutes>\d\d))?${ZONE_NAME}`;
 const ZONE = String.raw`(?:\s?(?:(?<utc>Z|UTC|GMT)|${OFFSET}))?`;
 
 const FORMS = [
-  ...DATES.map((date) => String.raw`${date}(?:[T:]|,?\s+(?:@ )?)${CLOCK}`),
-  COMPACT,
-].map((form) => new RegExp(`^${form}${ZONE}$`, "i"));
+  ...DATES.map((date) => String.raw`${date}(?:[T:]|,?\s+(?:@ )?)${CLOCK}${ZONE}`),
+  `${COMPACT}${ZONE}`,
+  `${WEEKDAY}${MONTH_NAME} +${DAY} ${CLOCK}${ZONE} ${YEAR}`, // Sat Jan 31 12:00:00 UTC 2026
+].map((form) => new RegExp(`^${form}$`, "i"));
 const UNCLEAR_DATE = /^\d\d?[-/]\d\d?[-/]\d\d(?:\d\d)?\b/;
 
 /** The parts of a time in the notation of RFC 3339. Their ranges are not checked. */

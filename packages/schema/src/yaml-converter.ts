@@ -37,7 +37,7 @@ type Assignments = Map<string | number, YamlEntry[]>;
 export interface Conversion {
   /** Undefined if the file is too large or too deep. */
   readonly data: unknown;
-  /** The entries of each lenient map, including the inherited ones. */
+  /** All entries of each map that inherits some. */
   readonly mergedEntries: ReadonlyMap<NodeId, YamlEntries>;
 }
 
@@ -188,7 +188,10 @@ class YamlConverter {
       const last = entries.at(-1)!;
       if (this.#tree.readScalar(last.value) !== null) merged.set(name, last);
     }
-    this.#mergedEntries.set(maps.at(-1)!, merged);
+    // Keeping the entries of every map would take more memory than the data.
+    const map = maps.at(-1)!;
+    const inherits = maps.length > 1 || this.#tree.listEntries(map).has(MERGE_KEY);
+    if (inherits) this.#mergedEntries.set(map, merged);
 
     return Object.fromEntries(
       Array.from(merged.keys(), (name) => [
@@ -226,7 +229,8 @@ class YamlConverter {
       const message = describeProblem({ path: [...path, name], wrong, remedy: "move the << up" });
       this.#source.warn(this.#tree.offsetOf(entry.key), message);
     }
-    this.#assignmentsByMap.set(map, assignments);
+    const mayBeBase = this.#tree.hasAnchor(map) || path.at(-1) === MERGE_KEY;
+    if (mayBeBase) this.#assignmentsByMap.set(map, assignments);
     return assignments;
   }
 

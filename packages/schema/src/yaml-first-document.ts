@@ -14,7 +14,9 @@ export function readFirstDocument(source: YamlSource): Event[] | undefined {
   const content = CONTENT.exec(source.text);
   if (content === null) return readEvents(source, true);
 
-  const marker = source.text.matchAll(MARKER).find(({ index }) => index > content.index);
+  const marker = Array.from(source.text.matchAll(MARKER)).find(
+    ({ index }) => index > content.index,
+  );
   if (marker !== undefined) cutOff(source, marker.index);
 
   // Without a marker, a document ends at its closing brace, at a directive, or at a line left of its first key.

@@ -19,6 +19,25 @@ import {
 const HEAP_MIB = 128;
 const RELOAD_MS = 240_000;
 
+test("40,000 rules of Envoy get a message that names a larger heap", SLOW, async () => {
+  const rules = repeat(
+    40_000,
+    (index) =>
+      `  - key: u\n    value: v${index}\n    rate_limit:\n      unit: hour\n      requests_per_unit: 5\n`,
+  );
+  const files = writeTemporary("edge.yaml", `domain: edge\ndescriptors:\n${rules.join("")}`);
+  const configuration = writeTemporary("tidegate.yaml", JSON.stringify({ envoy: { files } }));
+
+  for (const args of [
+    ["check", configuration],
+    ["import", files],
+  ]) {
+    const { code, stderr } = await run(HEAP_MIB, ["config", ...args]);
+    assert.equal(code, 2);
+    assert.match(stderr, /too many for the memory: .*--max-old-space-size/);
+  }
+});
+
 test("300,000 customers start, and one more leaves the service as it was", SLOW, async (t) => {
   const overridesFile = writeTemporary("customers.csv", customers(300_000));
   const service = await serve(t, HEAP_MIB, configure({ overridesFile }));

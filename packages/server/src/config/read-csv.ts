@@ -113,7 +113,7 @@ export class LookalikeKeys {
   #count = 0;
 
   check(key: string, line: number): void {
-    const difference = findInvisibleDifference(key);
+    const difference = findDifference(key);
     if (difference === undefined) return;
 
     this.#first ??= `${line}: key ${show(key)} ${difference}, which requests must have too`;
@@ -127,17 +127,30 @@ export class LookalikeKeys {
   }
 }
 
-function findInvisibleDifference(key: string): string | undefined {
+function findDifference(key: string): string | undefined {
   const edge = INVISIBLE_EDGE.exec(key)?.[0];
   if (edge === " ") return "begins or ends with a space";
   if (edge !== undefined) {
     const code = edge.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0");
     return `begins or ends with the invisible character U+${code}`;
   }
+  if (/^'(?:\d+|.*')$/.test(key)) return "has an apostrophe from a spreadsheet or from SQL";
+  // pandas writes whole numbers like this if their column has a gap.
+  if (/^\d{3,}\.0$/.test(key)) return 'ends in ".0"';
   // macOS writes "ü" as "u" and a combining mark.
   return key === key.normalize()
     ? undefined
     : "has a letter in an unusual form of Unicode (not NFC)";
+}
+
+/** psql and sqlite3 print tables like this. It is no delimiter here, because many keys have it, such as "auth0|17". */
+function rejectPipes(line: Line | undefined, format: CsvFormat): void {
+  if (line === undefined) return;
+
+  const withCommas = line.text.replaceAll("|", ",");
+  if (!findHeader(withCommas, (columns) => format.isHeader(columns, line.number))) return;
+  const remedy = "export the table as CSV, with commas, semicolons or tabs";
+  throw new CsvError(`the columns are separated by "|": ${remedy}`, line.number);
 }
 
 function readRows(text: string, format: CsvFormat, onRow: (row: Row | BrokenRow) => void): void {
@@ -147,6 +160,7 @@ function readRows(text: string, format: CsvFormat, onRow: (row: Row | BrokenRow)
   function startWithoutHeader(): RowReader {
     // A workbook and a packed file have null bytes.
     if (title.some((line) => line.text.includes("\0"))) throw new CsvError(NOT_TEXT, 1);
+    rejectPipes(title[0], format);
 
     const reader = new RowReader(format.replaceHeader(title[0]), onRow);
     for (const line of title) reader.add(line);

@@ -14,8 +14,8 @@ export class DamagedPem extends Error {}
  * one and all after it. So this checks each.
  */
 export function readPem(path: string): string {
-  // OpenSSL knows no lines that end in CR.
-  const pem = readTextFile(path).replace(/\r+\n?/g, "\n");
+  // OpenSSL knows no lines that end in CR. And `cat` joins two blocks in one line if a file lacks its last line break.
+  const pem = readTextFile(path).replace(/\r+\n?|(?<=-----)(?=-----BEGIN )/g, "\n");
 
   for (const { 0: block, index } of pem.matchAll(CERTIFICATE)) {
     try {

@@ -107,6 +107,18 @@ test("a key with an invisible end gets a warning with its line", async () => {
   assert.match(fixedWidth.warnings.join("\n"), /^c.csv:2: key .* U\+0000/m);
 });
 
+test("a key that an export has probably changed gets a warning with its line", async () => {
+  for (const key of ["'acme'", "'12345", "12345.0"]) {
+    const { warnings } = await loadWithCsv(`key,plan\no'neil,pro\n1.0,pro\n${key},pro`);
+    assert.match(warnings.join("\n"), /^c.csv:4: key .*, which requests must have too$/m);
+  }
+});
+
+test("a table of psql is rejected for its delimiter", async () => {
+  const problems = rejected(await loadWithCsv(" key | plan\n-----+-----\n a   | pro"));
+  assert.match(problems.join(), /^c.csv:1:1: the columns are separated by "\|"/);
+});
+
 test("a key with a combining accent gets a warning with its line", async () => {
   const { warnings } = await loadWithCsv("key,plan\nm\u00fcller,pro\nmu\u0308ller,pro");
   assert.match(warnings.join("\n"), /^c.csv:3: key .*\(not NFC\), which requests must have too$/m);

@@ -28,6 +28,10 @@ for (const setting of ["cert", "clientCa"] as const) {
   });
 }
 
+test("a chain may be joined from files without a last line break", async () => {
+  assert.ok(accepted(await load({ cert: FILES.cert.trimEnd() + FILES.clientCa })).tls);
+});
+
 test("the files may be saved on Windows", async () => {
   const saved = Object.entries(FILES).map(([name, text]) => [
     name,

@@ -180,6 +180,7 @@ test("a file has a key on each line, or a column of keys", async (t) => {
     ["ada,pro\nkey,plan\nbob,pro", /line 1: "ada,pro" is above the header/],
     ["ada,\nkey,plan\nbob,pro", /line 1: "ada," is above the header/],
     ["ada\nNULL", /line 2: key NULL stands for a missing value/],
+    ["key|plan\nada|pro", /line 1: the columns are separated by "\|"/],
     ["", /keys.csv has no keys/],
     ["id,plan\nada,pro", /keys.csv, line 1: .* name a column "key"/],
     ["key,plan\nada,pro\n,pro", /line 3: the row has no key/],
