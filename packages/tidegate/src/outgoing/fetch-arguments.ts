@@ -24,10 +24,25 @@ export function copyFetchArguments(
   if (headers) {
     copy.headers = Symbol.iterator in headers ? new Headers(headers) : { ...headers };
   }
-  if (body instanceof URLSearchParams) {
-    copy.body = new URLSearchParams(body);
-  }
+  if (body) copy.body = copyBody(body);
   return [target, copy];
+}
+
+type Body = NonNullable<RequestInit["body"]>;
+
+/** Strings and blobs cannot change, and a stream cannot be reused, so those are returned as they are. */
+function copyBody(body: Body): Body {
+  if (body instanceof URLSearchParams) return new URLSearchParams(body);
+  if (body instanceof ArrayBuffer) return body.slice(0);
+  if (ArrayBuffer.isView(body)) {
+    return new Uint8Array(body.buffer, body.byteOffset, body.byteLength).slice();
+  }
+  if (body instanceof FormData) {
+    const form = new FormData();
+    for (const [name, value] of body) form.append(name, value);
+    return form;
+  }
+  return body;
 }
 
 /** Merges the arguments as `fetch` does: `init` overrides the fields of a Request. It does not use up the body. */
