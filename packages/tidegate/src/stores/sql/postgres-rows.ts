@@ -17,6 +17,7 @@ import {
   CONFIGURE_FAST_WRITE,
   IS_STANDBY,
   type PostgresTable,
+  PREFER_LZ4,
   READ_CLOCK,
   ROLLBACK,
 } from "./postgres-statements.ts";
@@ -27,6 +28,8 @@ import type { RowsRead, RowsToWrite, RowTransaction } from "./row-database.ts";
 const OPTIMISTIC_AFTER = 4;
 /** A wrong expectation costs a third round trip. If a read takes longer than this, that could exceed a timeout. */
 const MAX_OPTIMISTIC_READ_US = 10_000;
+/** From this length of a row, faster compression saves more than the statement that chooses it costs. */
+const LARGE_ROW = 8_192;
 
 /** The xmax of a row that no transaction has locked. */
 const NO_HOLDER = "0";
@@ -151,6 +154,7 @@ export class PostgresRows {
     this.#likelyExpiry = written[0]?.expires ?? this.#likelyExpiry;
 
     const statements: Statement[] = [];
+    if (written.some(({ text }) => text.length >= LARGE_ROW)) statements.push(PREFER_LZ4);
     if (written.length > 0) statements.push(this.#table.write(written));
     if (empty.length > 0) statements.push(this.#table.remove(empty));
     if (sweep > 0) statements.push(this.#table.sweep(sweep, now));
