@@ -88,6 +88,7 @@ class YamlConverter {
   readonly #anchored = new Map<string, { readonly data: unknown; readonly cost: number }>();
   readonly #mergedEntries = new Map<NodeId, YamlEntries>();
   readonly #assignmentsByMap = new Map<NodeId, Assignments>();
+  readonly #keysWithWarning = new Set<NodeId>();
   readonly #budget: Budget;
 
   constructor(source: YamlSource, tree: YamlTree, options: ConversionOptions) {
@@ -163,10 +164,8 @@ class YamlConverter {
     const { line } = this.#source.positionAt(this.#tree.offsetOf(skipped.first));
     const wrong = `is written twice, first in line ${line}`;
     const message = describeProblem({ path: [...path, skipped.name], wrong });
-    const offset = this.#tree.offsetOf(skipped.key);
-    if (!this.#tree.isLenient) this.#source.report(offset, message);
-    else if (skipped.name !== MERGE_KEY)
-      this.#source.warn(offset, `${message}; the last one counts`);
+    if (!this.#tree.isLenient) this.#report(skipped.key, message);
+    else if (skipped.name !== MERGE_KEY) this.#warn(skipped.key, `${message}; the last one counts`);
   }
 
   /** Returns the other entries of a map that is not lenient. */
@@ -213,12 +212,9 @@ class YamlConverter {
 
   #collectAssignments(map: NodeId, path: Path): Assignments {
     const { entries, written } = this.#readMap(map, path);
-    const mergeKeyFirst = [...entries].sort(
-      ([a], [b]) => Number(b === MERGE_KEY) - Number(a === MERGE_KEY),
-    );
 
     const assignments: Assignments = new Map();
-    for (const [name, entry] of this.#tree.isLenient ? written : mergeKeyFirst) {
+    for (const [name, entry] of this.#tree.isLenient ? written : withMergeKeyFirst(entries)) {
       if (name === MERGE_KEY) assignAll(assignments, this.#collectInherited(entry.value, path));
       else assignAll(assignments, [[name, [entry]]]);
     }
@@ -227,7 +223,7 @@ class YamlConverter {
       if (assignments.get(name)!.at(-1) === entry) continue;
       const wrong = "is overwritten by the << below it, as in envoyproxy/ratelimit";
       const message = describeProblem({ path: [...path, name], wrong, remedy: "move the << up" });
-      this.#source.warn(this.#tree.offsetOf(entry.key), message);
+      this.#warn(entry.key, message);
     }
     const mayBeBase = this.#tree.hasAnchor(map) || path.at(-1) === MERGE_KEY;
     if (mayBeBase) this.#assignmentsByMap.set(map, assignments);
@@ -260,6 +256,13 @@ class YamlConverter {
   #report(node: NodeId, message: string): void {
     this.#source.report(this.#tree.offsetOf(node), message);
   }
+
+  /** A map is read again for each one that extends it, but its key gets only one warning. */
+  #warn(key: NodeId, message: string): void {
+    if (this.#keysWithWarning.has(key)) return;
+    this.#keysWithWarning.add(key);
+    this.#source.warn(this.#tree.offsetOf(key), message);
+  }
 }
 
 function assignAll(target: Assignments, later: Iterable<[string | number, YamlEntry[]]>): void {
@@ -268,6 +271,11 @@ function assignAll(target: Assignments, later: Iterable<[string | number, YamlEn
     for (const entry of entries) assigned.push(entry);
     target.set(name, assigned);
   }
+}
+
+function withMergeKeyFirst(entries: YamlEntries): YamlEntries {
+  const merge = entries.get(MERGE_KEY);
+  return merge === undefined ? entries : new Map([[MERGE_KEY, merge], ...entries]);
 }
 
 function withoutMergeKey(entries: YamlEntries) {

@@ -111,18 +111,18 @@ function findLenientRepair(text: string, { mark }: YAMLException): Repair | unde
   }
 
   // An alias is a key. YAML 1.2 takes the colon for a part of its name.
-  const colon = /(?<=\*[\w-]+): +$/.exec(before);
-  if (colon) return replace(lineStart + colon.index, lineStart + colon.index, " ");
+  if (/\*[\w-]+: +$/.test(before)) {
+    const colon = lineStart + before.lastIndexOf(":");
+    return replace(colon, colon, " ");
+  }
 
   // A block scalar starts in the line below its key, without indentation.
-  const lineAbove = text
-    .slice(0, lineStart)
-    .trimEnd()
-    .split(/[\r\n]/)
-    .at(-1)!;
-  const keyColumn = /^[ -]*(?=\w+:$)/.exec(lineAbove)?.[0].length;
-  if (/^[|>]/.test(after) && before.trim() === "" && before.length === keyColumn)
-    return replace(at, at, " ");
+  if (/^[|>]/.test(after) && /^ *$/.test(before)) {
+    const above = text.slice(0, lineStart).trimEnd();
+    const lineAbove = above.slice(above.lastIndexOf("\n") + 1);
+    const keyColumn = /^[ -]*(?=\w+:$)/.exec(lineAbove)?.[0].length;
+    if (keyColumn === before.length) return replace(at, at, " ");
+  }
   return undefined;
 }
 

@@ -5,29 +5,38 @@ import type { Event } from "js-yaml";
 import { readEvents } from "./yaml-events.ts";
 import type { YamlSource } from "./yaml-source.ts";
 
-/** The first line that is no directive, no comment and not blank, up to its first character. */
-const CONTENT = /^(?!%)(?:--- +|(?!---)(?<indent>[ \t]*))(?<first>[^\s#])/m;
-const MARKER = /^(?:---|\.\.\.)(?!\S)/gm;
+/** `^` would also match after U+2028 in a comment. */
+const LINE_START = String.raw`(?<![^\r\n])`;
+const DASHES_OR_DOTS = String.raw`(?:---|\.\.\.)(?![^ \t\r\n])`;
+/** The start or the end of a document, with a directive such as `%YAML 1.1` above it. */
+const MARKER = new RegExp(String.raw`${LINE_START}(?:%.*\r?\n)?${DASHES_OR_DOTS}`, "g");
+/** The first line that has more than a directive, a marker or a comment, up to its first character. */
+const CONTENT = new RegExp(
+  String.raw`${LINE_START}(?:--- +|(?!%|${DASHES_OR_DOTS})(?<indent>[ \t]*))(?<first>[^\s#])`,
+);
 
 /** Like readEvents(). Warns if the rest of the file has any content. */
 export function readFirstDocument(source: YamlSource): Event[] | undefined {
   const content = CONTENT.exec(source.text);
   if (content === null) return readEvents(source, true);
 
-  const marker = Array.from(source.text.matchAll(MARKER)).find(
-    ({ index }) => index > content.index,
-  );
-  if (marker !== undefined) cutOff(source, marker.index);
+  const end = findMarkerAfter(source.text, content.index);
+  if (end !== undefined) cutOff(source, end);
 
-  // Without a marker, a document ends at its closing brace, at a directive, or at a line left of its first key.
+  // Without a marker, a document ends at its closing brace, or at a line left of its first key.
   const { indent = "", first } = content.groups!;
   return readEvents(source, true, (offset) => {
-    const { column } = source.positionAt(offset);
-    const isDirective = /^%(?:YAML|TAG) /.test(source.text.slice(offset));
-    const isEnd = first === "{" || isDirective || column <= indent.length;
+    const isEnd = first === "{" || source.positionAt(offset).column <= indent.length;
     if (isEnd) cutOff(source, offset);
     return isEnd;
   });
+}
+
+function findMarkerAfter(text: string, offset: number): number | undefined {
+  for (const { index } of text.matchAll(MARKER)) {
+    if (index > offset) return index;
+  }
+  return undefined;
 }
 
 function cutOff(source: YamlSource, offset: number): void {

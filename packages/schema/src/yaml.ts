@@ -13,8 +13,12 @@ import { YamlSource } from "./yaml-source.ts";
 import { DOCUMENT, type NodeId, ROOT, type YamlEntries, YamlTree } from "./yaml-tree.ts";
 
 const DEFAULT_MAX_BYTES = 2 ** 20;
-/** YAML 1.1 has these besides CR and LF. */
-const FURTHER_LINE_BREAKS = /[\u0085\u2028\u2029]/g;
+/**
+ * YAML 1.1 has these besides CR and LF. But text that was pasted into a comment or a string may have them too, so they
+ * count only in front of a key, a comment, an empty line or the punctuation of a list or a map.
+ */
+const FURTHER_LINE_BREAKS =
+  /[\u0085\u2028\u2029](?= *(?:\w+:\s|[-#,\]}\r\n\u0085\u2028\u2029]|$))/g;
 
 export interface YamlOptions extends ConversionOptions {
   /** The content that an empty file lacks, for its message, such as "`domain`". */

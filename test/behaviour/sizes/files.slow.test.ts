@@ -38,6 +38,15 @@ test("40,000 rules of Envoy get a message that names a larger heap", SLOW, async
   }
 });
 
+test("a rule of Envoy that extends itself gets a message", SLOW, async () => {
+  const rule = "&a { key: a, rate_limit: *a, rate_limit: *a }";
+  const file = writeTemporary("edge.yaml", `domain: edge\ndescriptors: [${rule}]\n`);
+
+  const { code, stderr } = await run(HEAP_MIB, ["config", "import", file]);
+  assert.equal(code, 2);
+  assert.match(stderr, /check its aliases/);
+});
+
 test("300,000 customers start, and one more leaves the service as it was", SLOW, async (t) => {
   const overridesFile = writeTemporary("customers.csv", customers(300_000));
   const service = await serve(t, HEAP_MIB, configure({ overridesFile }));

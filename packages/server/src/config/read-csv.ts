@@ -38,6 +38,8 @@ const TITLE_LABEL = new RegExp(
 );
 /** A space, a control character such as the NUL that pads a column, or a character without width such as U+200B. */
 const INVISIBLE_EDGE = /^[\s\p{Cc}\p{Cf}]|[\s\p{Cc}\p{Cf}]$/u;
+/** The time to normalize a run of combining marks grows with the square of its length. */
+const MAX_NORMALIZED_LENGTH = 1_024;
 
 /** Ends the reading of a file. */
 export class CsvError extends Error {
@@ -138,7 +140,8 @@ function findDifference(key: string): string | undefined {
   // pandas writes whole numbers like this if their column has a gap.
   if (/^\d{3,}\.0$/.test(key)) return 'ends in ".0"';
   // macOS writes "ü" as "u" and a combining mark.
-  return key === key.normalize()
+  const start = key.slice(0, MAX_NORMALIZED_LENGTH);
+  return start === start.normalize()
     ? undefined
     : "has a letter in an unusual form of Unicode (not NFC)";
 }

@@ -13,7 +13,11 @@ export function readPassword(path: string): string {
   const bytes = readFileSync(path);
   const text = decodeText(bytes);
   if (hasInvalidBytes(bytes, text)) throw new Error(`it ${HAS_INVALID_BYTES}`);
-  return text.replace(/[\r\n]\s*$/, "");
+
+  // Blank lines follow the password, but spaces in its own line belong to it.
+  const visible = text.trimEnd();
+  const [spaces] = text.slice(visible.length).split(/[\r\n]/, 1);
+  return visible + spaces;
 }
 
 /** Reports a file without a usable password. Returns its full path. */

@@ -8,6 +8,10 @@ function read(password: string | Uint8Array) {
   return inDirectory({ password }, async (directory) => readPassword(join(directory, "password")));
 }
 
+test("spaces in the line of the password belong to it", async () => {
+  assert.equal(await read(" p \r\n \r\n"), " p ");
+});
+
 test("a byte order mark and the line breaks at the end are no part of the password", async () => {
   for (const file of [
     "p w",

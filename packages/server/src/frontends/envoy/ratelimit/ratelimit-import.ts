@@ -28,9 +28,13 @@ export const YAML_OPTIONS = {
   maxBytes: 8 * 2 ** 20,
   maxValues: 500_000,
   isLenient: () => true,
-  // Go decodes a second map into the struct that the first has filled. The values in `metadata` are no structs.
-  extendsMaps: (path: Path) => !path.slice(0, -1).includes("metadata"),
+  extendsMaps: isMapOfRule,
 };
+
+/** Go decodes a rule's second `rate_limit` or `metadata` into the first. The maps within them are replaced. */
+function isMapOfRule(path: Path): boolean {
+  return path.findIndex((name) => name === "rate_limit" || name === "metadata") === path.length - 1;
+}
 
 export interface ImportedLimits {
   readonly policies: ReadonlyMap<string, PolicyOptions>;

@@ -37,7 +37,7 @@ const NOT_EMPTY = /[\s\S]/;
 
 /** An empty unit counts as left out, and becomes null. */
 const unit = checkedText((field, value) => {
-  const word = typeof value === "string" ? value.toUpperCase().toLowerCase() : value;
+  const word = typeof value === "string" ? value.toLowerCase() : value;
   if (word === "") return null;
 
   const name = validateWord(field, word, UNIT_NAMES);
@@ -45,8 +45,7 @@ const unit = checkedText((field, value) => {
 });
 
 /** Go's spellings of a whole number, once its underscores are gone. */
-const GO_INTEGER =
-  /^(?:\+|-(?=0[xob]?0*$))?(?:(?<octal>0[0-7]+)|\d+|0x[\da-f]+|0o[0-7]+|0b[01]+)$/i;
+const GO_INTEGER = /^(?<sign>[+-])?(?:(?<octal>0[0-7]+)|\d+|0x[\da-f]+|0o[0-7]+|0b[01]+)$/i;
 
 /** A whole number as the YAML parser of envoyproxy/ratelimit reads it: 10_00 is a thousand, and 010 is eight. */
 function goInteger(min: number, max: number): Schema<number> {
@@ -57,7 +56,9 @@ function goInteger(min: number, max: number): Schema<number> {
     if (!match) return parsePart(schema, input, report);
 
     const digits = match[0].replace(/[+-]/, "");
-    return parsePart(schema, Number(match.groups?.octal ? `0o${digits}` : digits), report);
+    const magnitude = Number(match.groups?.octal ? `0o${digits}` : digits);
+    const isNegative = match.groups?.sign === "-" && magnitude > 0;
+    return parsePart(schema, isNegative ? -magnitude : magnitude, report);
   });
 }
 

@@ -212,11 +212,12 @@ test("the ConfigMaps of a manifest are unpacked", async (context) => {
   const plain = await serveFiles(context, inFile(EDGE));
   const entries = { "edge.yaml": EDGE, "statsd.conf": "mappings: []" };
 
-  // A ConfigMap alone, among other documents, and in a List.
+  // A ConfigMap alone, among other documents, in a List, and with data that replaces the inherited data.
   for (const manifest of [
     `kind: ConfigMap\ndata:\n  edge.yaml: |\n${EDGE.replace(/^/gm, "    ")}`,
     `---\nkind: Service\n---\n${configMap(entries)}\n---\n`,
     `{ "kind": "List", "items": [${configMap(entries)}] }`,
+    `kind: List\nitems:\n  - { <<: ${configMap({ "old.yaml": EDGE })}, data: ${JSON.stringify(entries)} }`,
   ]) {
     const unpacked = await serveFiles(context, inFile(manifest));
     assert.deepEqual(unpacked.configuration, plain.configuration);

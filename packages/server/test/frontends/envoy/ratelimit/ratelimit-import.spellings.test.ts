@@ -32,6 +32,8 @@ for (const [quirk, content] of Object.entries({
   "a block scalar below its key": CLEAN.replace(" user", "\n    |-#comment\n      user"),
   "a binary string": CLEAN.replace("user", "!!binary dXNlcg=="),
   "the line breaks of YAML 1.1": CLEAN.replace("\n", "\u0085").replaceAll("\n", "\u2028"),
+  "such a line break within a comment": `# pasted\u2028text, \u00c3\u0085se\n---\n${CLEAN}`,
+  "an end marker above its start": `# a comment\n...\n---\n${CLEAN}`,
   "UTF-16": Buffer.from(`\ufeff${CLEAN}`, "utf16le"),
 })) {
   test(`a file with ${quirk} has the result of the clean one`, () => {
@@ -48,6 +50,11 @@ for (const [part, content, warning] of [
   [
     "an invalid second document",
     `${CLEAN}---\n{{ *a\n`,
+    /^f.yaml:7:1: the rest of the file is ignored/,
+  ],
+  [
+    "a second document with a directive",
+    `${CLEAN}%YAML 1.1\n---\ndomain: other\n`,
     /^f.yaml:7:1: the rest of the file is ignored/,
   ],
   [
@@ -144,8 +151,46 @@ for (const [quirk, written, meant] of [
   });
 }
 
+test("a line separator stays in a quoted value", () => {
+  const { domains } = importFile(CLEAN.replace("user", '"a\u2028b"'));
+  assert.equal(domains.get("edge")?.descriptors?.[0]?.key, "a\u2028b");
+});
+
+test("an unlimited rule must remove the unit that it inherits", () => {
+  const withLimit = (limit: string) => `${BASES}  - { <<: *rule, key: b, rate_limit: ${limit} }\n`;
+
+  assert.match(importFile(withLimit("{ unlimited: true }")).problems[0]!.message, /either a unit/);
+  assert.deepEqual(importFile(withLimit("{ unlimited: true, unit: null }")).problems, []);
+});
+
+test("a repeated key has one warning, however many rules extend its limit", () => {
+  const heirs = ["b", "c"].map((key) => `  - { <<: *rule, key: ${key}, rate_limit: {} }\n`);
+  const { warnings } = importFile(BASES.replace("unit:", "unit: hour, unit:") + heirs.join(""));
+  assert.equal(warnings.length, 1);
+});
+
+test("merges that double on each level, or that never end, are rejected", () => {
+  const doubling = Array.from(
+    { length: 60 },
+    (_, level) => `  - &a${level + 1} { <<: [*a${level}, *a${level}] }\n`,
+  );
+  for (const rules of [
+    `  - &a0 { key: b }\n${doubling.join("")}`,
+    "  - &a { key: b, rate_limit: *a, rate_limit: *a }\n",
+  ]) {
+    const { problems, warnings } = importFile(BASES + rules);
+    assert.match(problems[0]!.message, /check its aliases/);
+    assert.deepEqual(warnings, []);
+  }
+});
+
 test("a mistake within the first document is not ignored", () => {
-  for (const line of ["- key: other", "% a comment"]) {
+  for (const line of [
+    "- key: other",
+    "% a comment",
+    "%YAML 1.1  - key: b",
+    "---\u00a0\n  - key: b",
+  ]) {
     assert.match(importFile(`${CLEAN}${line}\n`).problems[0]!.message, /^not valid YAML/);
   }
 });
