@@ -185,14 +185,13 @@ test("merges that double on each level, or that never end, are rejected", () => 
 });
 
 test("a mistake within the first document is not ignored", () => {
-  for (const line of [
-    "- key: other",
-    "% a comment",
-    "%YAML 1.1  - key: b",
-    "---\u00a0\n  - key: b",
-  ]) {
+  for (const line of ["- key: other", "% a comment", "%YAML 1.1  - key: b"]) {
     assert.match(importFile(`${CLEAN}${line}\n`).problems[0]!.message, /^not valid YAML/);
   }
+  assert.match(
+    importFile(`${CLEAN}---\u00a0\n  - key: b\n`).problems[0]!.message,
+    /no-break space/,
+  );
 });
 
 test("an unlimited rule may have an unknown unit", () => {
