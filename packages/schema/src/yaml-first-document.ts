@@ -27,8 +27,19 @@ export function readFirstDocument(source: YamlSource): Event[] | undefined {
   const { indent = "", first } = content.groups!;
   return readEvents(source, true, (offset) => {
     const isEnd = first === "{" || source.positionAt(offset).column <= indent.length;
-    if (isEnd) cutOff(source, offset);
-    return isEnd;
+    if (!isEnd) return false;
+
+    // The original would load no rule at all, which its author cannot have meant.
+    if (indent !== "" && !source.text.slice(content.index, offset).includes("descriptors")) {
+      source.report(
+        content.index,
+        "the first line is indented, so the rest of the file would be ignored: remove its spaces",
+      );
+      source.truncate(offset);
+    } else {
+      cutOff(source, offset);
+    }
+    return true;
   });
 }
 

@@ -184,6 +184,10 @@ test("merges that double on each level, or that never end, are rejected", () => 
   }
 });
 
+test("a stray space that would drop all rules is rejected", () => {
+  assert.match(importFile(` ${CLEAN}`).problems[0]!.message, /^the first line is indented/);
+});
+
 test("a mistake within the first document is not ignored", () => {
   for (const line of ["- key: other", "% a comment", "%YAML 1.1  - key: b"]) {
     assert.match(importFile(`${CLEAN}${line}\n`).problems[0]!.message, /^not valid YAML/);
