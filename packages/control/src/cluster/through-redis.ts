@@ -10,6 +10,8 @@ import { RedisLog, type RedisUsage } from "./redis-log.ts";
 import { redisSteps } from "./redis-steps.ts";
 import type { StepStore } from "./step-store.ts";
 
+export { AdminKeyspace };
+
 const LEAVE_TIMEOUT_MS = 200;
 
 type RedisNode = Pick<OwnNode, "name" | "report"> & RedisUsage;

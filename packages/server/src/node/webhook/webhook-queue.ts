@@ -21,7 +21,7 @@ const MAX_IN_FLIGHT = 8;
 const BACKOFF_MS = [5 * SECOND_MS, 30 * SECOND_MS, 5 * MINUTE_MS, 30 * MINUTE_MS, 2 * HOUR_MS];
 /** Each wait is up to this fraction longer, so that the retries of an outage do not all come at once. */
 const JITTER = 0.2;
-const MAX_AGE_MS = 72 * HOUR_MS;
+export const MAX_AGE_MS = 72 * HOUR_MS;
 /** If the receiver is down or overloaded, all messages wait this long, or as long as its Retry-After demands. */
 const PAUSE_MS = 5 * SECOND_MS;
 const MAX_PAUSE_MS = HOUR_MS;

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Webhook } from "standardwebhooks";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { type TestContext, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
@@ -94,7 +95,30 @@ test("a waiting webhook outlasts a reload and a restart, and is delivered once",
   );
 });
 
-test("without a data directory, the stop logs how many webhooks it loses", async (t) => {
+test("with Redis and no data directory, another node delivers the webhooks of a stopped one, once", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  const [failing, working] = [await startReceiver(t), await startReceiver(t)];
+  failing.answer = { status: 500 };
+
+  const first = await start(t, failing.url, { store: redis.url });
+  const second = await start(t, working.url, { store: redis.url });
+  await first.check("ada", 8);
+  await until(() => failing.received.length > 0);
+  await first.service.drain();
+
+  await until(() => working.received.length > 0);
+  await second.service.drain();
+  assert.deepEqual(
+    working.received.map(({ body, headers }) => [body, headers["webhook-id"]]),
+    [[failing.received[0]!.body, failing.received[0]!.headers["webhook-id"]]],
+  );
+  assert.doesNotMatch(JSON.stringify(first.log.lines), /webhooks were lost/);
+});
+
+test("without Redis and a data directory, the stop logs how many webhooks it loses", async (t) => {
   const receiver = await startReceiver(t);
   receiver.answer = { status: 500 };
   const node = await start(t, receiver.url);

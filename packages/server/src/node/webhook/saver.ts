@@ -1,0 +1,19 @@
+// A saver keeps a copy of a node's waiting webhooks outside the process, so that a restart loses none.
+
+import type { Logger, Timers } from "tidegate-control/base";
+import type { WebhookQueue } from "./webhook-queue.ts";
+
+/** A crash loses the messages of this span, unless they were delivered. */
+export const SAVE_EVERY_MS = 1_000;
+export const LAST_SAVE_TIMEOUT_MS = 1_000;
+
+export interface SaverParts {
+  readonly queue: WebhookQueue;
+  readonly timers: Timers;
+  readonly logger: Logger;
+}
+
+export interface Saver {
+  /** Saves once more. Resolves to the number of messages that are not saved, and the reason. */
+  stop(): Promise<{ count: number; reason: string }>;
+}

@@ -1,0 +1,98 @@
+// Queues on manual timers, which save their webhooks in a real Redis.
+
+import assert from "node:assert/strict";
+import { eventually } from "tidegate-test-support/eventually";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
+import { createConfiguration } from "../../../src/configuration.ts";
+import { saveInRedis } from "../../../src/node/webhook/save-in-redis.ts";
+import { WebhookQueue } from "../../../src/node/webhook/webhook-queue.ts";
+import { createLogLines, createManualTimers } from "../../service-support.ts";
+import { SECRET, startReceiver } from "./support.ts";
+
+const KEY = "t:{admin}:webhooks";
+
+async function openRedis(t: TestContext): Promise<RedisServer> {
+  const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  return redis;
+}
+
+async function startQueue(t: TestContext, redis: RedisServer, status: number) {
+  const receiver = await startReceiver(t);
+  receiver.answer = { status };
+  const timers = createManualTimers();
+  const logger = createLogLines();
+  const target = { url: receiver.url, secrets: [SECRET] };
+  const queue = new WebhookQueue({ receiver: target, timers, logger, report: () => undefined });
+
+  const policies = { api: { limits: [{ algorithm: "fixed-window", limit: 1, window: "1s" }] } };
+  const settings = await createConfiguration({
+    policies,
+    store: redis.url,
+    redis: { prefix: "t" },
+  });
+  const saver = saveInRedis(settings, { queue, timers, logger });
+  let stopped: ReturnType<typeof saver.stop> | undefined;
+  const stop = () => (stopped ??= saver.stop());
+  t.onTestFinished(() => void stop());
+
+  const add = (id: string) => queue.add({ id, at: timers.timestamp(), body: "{}" });
+  /** Lets seconds pass until Redis has this many messages. */
+  const runUntilSaved = (count: number) =>
+    eventually(async () => {
+      timers.advance(1_000);
+      assert.equal(await redis.client.zcard(KEY), count);
+    });
+  return { receiver, logger, queue, stop, add, runUntilSaved };
+}
+
+test("a stop hands over more webhooks than fit into one call", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await openRedis(t);
+  const first = await startQueue(t, redis, 410);
+  for (let index = 0; index < 450; index += 1) first.add(`msg_${index}`);
+  assert.equal((await first.stop()).count, 0);
+
+  const second = await startQueue(t, redis, 204);
+  await second.runUntilSaved(0);
+  const ids = new Set(second.receiver.received.map(({ headers }) => headers["webhook-id"]));
+  assert.equal(ids.size, 450);
+});
+
+test("the webhooks of a crashed node are taken over when their lease ends", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await openRedis(t);
+  const crashed = await startQueue(t, redis, 410);
+  crashed.add("msg_1");
+  await crashed.runUntilSaved(1);
+  const [leased] = await redis.client.zrange(KEY, "0", "0");
+
+  // Its timers stand still from now on. A damaged entry shows when the other node has polled.
+  await redis.client.zadd(KEY, 0, "not JSON");
+  const other = await startQueue(t, redis, 204);
+  await other.runUntilSaved(1);
+  assert.match(other.logger.lines[0]!.message, /damaged/);
+  assert.deepEqual(other.receiver.received, []);
+
+  await redis.client.zadd(KEY, 0, leased!);
+  await other.runUntilSaved(0);
+  assert.equal(other.receiver.received[0]!.headers["webhook-id"], "msg_1");
+});
+
+test("a node restores the webhooks that Redis has lost, and counts those that it cannot save", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await openRedis(t);
+  const node = await startQueue(t, redis, 410);
+  node.add("msg_1");
+  await node.runUntilSaved(1);
+  await redis.client.flushall();
+  await node.runUntilSaved(1);
+
+  await redis.stop();
+  node.add("msg_2");
+  assert.equal((await node.stop()).count, 1);
+});
