@@ -1572,6 +1572,7 @@ if nextKey or list and list[commandAt] then
                   end
                   F[2] = function(position) -- Keys.forChange
                     local key = changed[position] or F[3](position, false) -- KeyReader.read
+                    key.unconverted = nil
                     changed[position] = key
                     return key
                   end
@@ -3093,6 +3094,7 @@ if nextKey or list and list[commandAt] then
                               end
                               local position3 = part2.position
                               local key = changed[position3] or F[3](position3, false) -- KeyReader.read
+                              key.unconverted = nil
                               changed[position3] = key
                               if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
                                 periodStart = nil
@@ -3132,6 +3134,7 @@ if nextKey or list and list[commandAt] then
                               local hold_ends = now + record_ttlUs
                               do
                                 local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                                key.unconverted = nil
                                 changed[position2] = key
                                 local addedUnits = recordedPart.cost
                                 local ledger = key.ledger or F[16](key) -- Ledger.open
@@ -3507,6 +3510,7 @@ if nextKey or list and list[commandAt] then
                             if not (flags % 16 >= 8) then break end
                             local position2 = part.position
                             local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                            key.unconverted = nil
                             changed[position2] = key
                             if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
                             local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
@@ -3543,6 +3547,7 @@ if nextKey or list and list[commandAt] then
                             if not trueCost or trueCost == cost then break end
                             local position2 = part.position
                             local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                            key.unconverted = nil
                             changed[position2] = key
                             if trueCost > cost then
                               F[104](key, trueCost - cost) -- KeyState.charge
@@ -3733,6 +3738,7 @@ if nextKey or list and list[commandAt] then
                           if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
                         end
                       end
+                      key.unconverted = nil
                       changed[position] = key
                     end
                     isReleased = isReleased2
@@ -3812,6 +3818,7 @@ if nextKey or list and list[commandAt] then
                 local part = parts[index]
                 local position = part.position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
+                key.unconverted = nil
                 changed[position] = key
                 local delay = F[5](key, part.cost, waiter and not part.isShadow) -- KeyState.peek
                 if waiter and not (delay and delay.waitUs > 0) then delay = F[126](waiter, index, delay) end -- yieldToOlder
@@ -3827,6 +3834,7 @@ if nextKey or list and list[commandAt] then
                 for index, part in ipairs(parts) do
                   local position = part.position
                   local key = changed[position] or F[3](position, false) -- KeyReader.read
+                  key.unconverted = nil
                   changed[position] = key
                   local name = string.match(key.name, '({[^}]*})[^}]*$')
                   local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
@@ -4107,6 +4115,7 @@ if nextKey or list and list[commandAt] then
               count.presentBucket = F[199](count, key.limits) -- SameLimit.findBucketVersion
               counts[#counts + 1] = count
             end
+            key.unconverted = counts
             local states, isObsolete = {}, {}
             for index, limit in ipairs(key.limits) do
               local count, obsoleteByCandidate
@@ -4235,6 +4244,7 @@ if nextKey or list and list[commandAt] then
             F[146] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
+              key.unconverted = nil
               changed[position] = key
               if blockUs then
                 F[167](key, blockUs) -- Metadata.block
@@ -4403,6 +4413,7 @@ if nextKey or list and list[commandAt] then
               if record and F[133](parts, record) then return end -- Answers.repeatRecorded
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
+              key.unconverted = nil
               changed[position] = key
               local isGiven
               repeat
@@ -4754,6 +4765,7 @@ if nextKey or list and list[commandAt] then
               do
                 local position = parts[1].position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
+                key.unconverted = nil
                 changed[position] = key
                 local limit = key.limits[onlyLimit]
                 F[181](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
@@ -4763,6 +4775,7 @@ if nextKey or list and list[commandAt] then
               do
                 local position = parts[1].position
                 local key = changed[position] or F[3](position, false) -- KeyReader.read
+                key.unconverted = nil
                 changed[position] = key
                 local ledger = F[16](key) -- Ledger.open
                 ledger.resetAt = now
@@ -4770,6 +4783,7 @@ if nextKey or list and list[commandAt] then
                 ledger.ends = math.max(ledger.ends, now + 86400000000)
                 values[position], changed[position] = false, nil
                 local key2 = changed[position] or F[3](position, false) -- KeyReader.read
+                key2.unconverted = nil
                 changed[position] = key2
                 key2.ledger = ledger
                 if not clearsPrevious then
@@ -4959,6 +4973,7 @@ if nextKey or list and list[commandAt] then
             do
               local position = part.position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
+              key.unconverted = nil
               changed[position] = key
               if key.policy.hasCounts then F[168](key) end -- Metadata.storeChoice
               F[104](key, part.cost) -- KeyState.charge
@@ -5035,6 +5050,26 @@ if nextKey or list and list[commandAt] then
             end
           end
         end
+        do
+          local counts = key.unconverted or key.metadata.inactiveUntil > 0 and F[165](key) or {} -- Metadata.loadInactive
+          length = length + 1
+          items[length] = 0
+          local numberAt = length
+          for _2, count in ipairs(counts) do
+            if count.limit.kind == 'calendar-window' and F[151](count) > now then -- Counts.endOf
+              items[numberAt] = items[numberAt] + 1
+              do
+                local item = '!' .. count.limit.id .. ' ' .. count.limit.rule
+                length = length + 1
+                items[length] = item
+              end
+              for _3, number in ipairs(count.state) do
+                length = length + 1
+                items[length] = number
+              end
+            end
+          end
+        end
       end
     end
     return F[n]
@@ -5048,5 +5083,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script f6fdf37ebac2c028786a0c12bea39119df978df4 and "user_script:12", see line 12.
+-- If an error of Redis names the script a90bc368a281dac524c84a502b94382b2b346132 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

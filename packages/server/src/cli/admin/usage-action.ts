@@ -38,6 +38,7 @@ export async function usage(client: AdminClient, policy: string): Promise<string
 
   // Rows take several times the memory of their text, so each batch is written at once.
   const parts: string[] = [];
+  const unknownTotals: string[] = [];
   let hasUsage = false;
   await withProgress(client.context.stderr, async (reportProgress) => {
     let done = 0;
@@ -47,6 +48,7 @@ export async function usage(client: AdminClient, policy: string): Promise<string
       const report = await client.read<UsageReport>(path, { keys: batch, previous });
       const part = json ? writeJsonRows(report.rows) : report.rows.map(writeRow).join("");
       parts.push(part);
+      unknownTotals.push(...report.rows.flatMap(({ unknown }) => unknown ?? []));
       hasUsage ||= report.rows.some(({ used }) => Boolean(used));
       done += batch.length;
       length += part.length;
@@ -55,7 +57,16 @@ export async function usage(client: AdminClient, policy: string): Promise<string
     }
   });
 
-  // A total that was not kept cannot be told from one of 0.
+  if (unknownTotals.length > 0) {
+    // The list lets the user export the other keys. If those have no totals either, one example is enough.
+    const listed = hasUsage ? unknownTotals : unknownTotals.slice(0, 1);
+    client.context.stderr.write(listed.map((reason) => `${printable(reason)}\n`).join(""));
+    const share = `${formatNumber(unknownTotals.length)} of ${formatNumber(keys.length)} keys`;
+    const remedy = hasUsage ? "; to export the others, pass them with --keys" : "";
+    throw new Error(`the previous period is unknown for ${share}${remedy}`);
+  }
+
+  // If a deployment has set keepPrevious, a total that was not kept may leave no trace.
   if (previous && !hasUsage) client.context.stderr.write(NO_TOTALS);
 
   if (json) return `{"policy":${printable(JSON.stringify(policy))},"rows":[${parts.join()}]}\n`;

@@ -1,5 +1,5 @@
 // The routes behind `tidegate usage`: the keys of a policy that have overrides, and the usage of a list of keys.
-// People bill from these numbers, so a call fails unless it can read the whole count of every key.
+// People bill from these numbers, so a row has no number that is only a guess.
 
 import { isPattern, show } from "tidegate/internal/options";
 import { readUsageWithPrevious } from "tidegate/internal/service";
@@ -7,6 +7,7 @@ import type { LivePolicy } from "tidegate-control";
 import { inSlices, nextTick, type Steps } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { withinOpenReads } from "../../calls/open-reads.ts";
+import { createLossFinder } from "../../node/changes/kept-totals.ts";
 import { whyCountsAreUnknown, whyLimitsAreUnknown } from "../../node/reports/explain-code.ts";
 import { overridesAt } from "../../node/reports/pages.ts";
 import type { KeyList, UsageReport, UsageRow } from "../../node/reports/usage-resources.ts";
@@ -17,6 +18,9 @@ import { getStatus } from "./status-route.ts";
 
 /** The keys that are read at once. Checks run between two batches. */
 const BATCH_SIZE = 100;
+
+const NOT_KEPT = "none of its limits is a calendar window with keepPrevious: true";
+const FORMER_LIMIT = "it was counted under an earlier limit, which has not passed its total on";
 
 type Reading = Awaited<ReturnType<typeof readUsageWithPrevious>>;
 
@@ -46,6 +50,7 @@ export async function readUsage(call: AdminCall): Promise<UsageReport> {
     throw new ProblemError("conflict", `The usage of ${policy.name} is unknown: ${obstacle}.`);
   }
 
+  const toPreviousRows = previous ? createPreviousRows(call, policy) : undefined;
   return withinOpenReads(limiter, keys.length, async () => {
     const rows: UsageRow[] = [];
     for (let start = 0; start < keys.length; start += BATCH_SIZE) {
@@ -56,7 +61,7 @@ export async function readUsage(call: AdminCall): Promise<UsageReport> {
       const read = requests.map(async (request) => {
         const choice = previous ? findChoiceBelowUnlimited(call, policy, request.key) : {};
         const reading = await readUsageWithPrevious(limiter, { ...request, ...choice });
-        return previous ? toPreviousRows(call, request, reading) : toRows(request.key, reading);
+        return (toPreviousRows ?? toRows)(request.key, reading);
       });
       rows.push(...(await Promise.all(read)).flat());
       await nextTick(timers);
@@ -99,20 +104,30 @@ function toRows(key: string, { usage: { plan, limits } }: Reading): UsageRow[] {
   });
 }
 
-function toPreviousRows(
-  { node }: AdminCall,
-  { policy, key }: { policy: string; key: string },
-  { usage: { plan, limits }, previous }: Reading,
-): UsageRow[] {
-  const isUnlimited = limits.length === 0;
-  if (isUnlimited && previous.every(({ used }) => used === 0)) return [{ key, unlimited: true }];
-  if (previous.length > 0) return previous.map((row) => ({ key, plan, ...row }));
+/** If a total is unknown, the key's only row has the reason. The call goes on, so that it names all such keys. */
+function createPreviousRows(call: AdminCall, policy: LivePolicy): typeof toRows {
+  const { control } = call.node;
+  const findLoss = createLossFinder(control, policy, sharedNowMs(call));
 
-  // The key may be a credential, and the message may reach a log.
-  const shown = show(node.control.policies.hashKey(policy, key));
-  const ofPlan = plan === undefined ? "" : ` (plan ${plan})`;
-  const detail =
-    `No limit of the key ${shown}${ofPlan} keeps the total of its previous period. Set keepPrevious: true on ` +
-    "its calendar window; the first total is there when the present period ends.";
-  throw new ProblemError("conflict", detail, "previous");
+  return (key, { usage: { plan, limits }, previous }) => {
+    const isUnlimited = limits.length === 0;
+    if (isUnlimited && previous.every(({ used }) => used === 0)) return [{ key, unlimited: true }];
+
+    // The key may be a credential, and the reason may reach a log.
+    const storedKey = control.policies.hashKey(policy.name, key);
+    const unknownBecause = (cause: string) => {
+      const ofPlan = plan === undefined ? "" : ` (plan ${plan})`;
+      return [
+        { key, plan, unknown: `The total of ${show(storedKey)}${ofPlan} is unknown: ${cause}.` },
+      ];
+    };
+
+    if (previous.length === 0) return unknownBecause(NOT_KEPT);
+    for (const total of previous) {
+      if (total.used === undefined) return unknownBecause(FORMER_LIMIT);
+      const loss = total.used === 0 ? findLoss(storedKey, plan, total) : undefined;
+      if (loss !== undefined) return unknownBecause(loss);
+    }
+    return previous.map(({ per: _, ...total }) => ({ key, plan, ...total }));
+  };
 }

@@ -30,6 +30,7 @@ import {
 } from "./compare-files.ts";
 import type { Control } from "./control.ts";
 import { drawId } from "./edits.ts";
+import { listNewlyKept } from "./kept-totals.ts";
 
 /** Stands for the policy in an entry about the rest of the file. Only callers who may read all policies see it. */
 const WHOLE_FILE = "*";
@@ -56,7 +57,7 @@ export interface Reload {
   readonly settings: ReadonlyMap<string, { readonly before: unknown; readonly after: unknown }>;
 }
 
-type Content = Pick<Change, "policy" | "summary" | "keys" | "transition">;
+type Content = Pick<Change, "policy" | "summary" | "keys" | "transition" | "newlyKept">;
 type Draft = Content & Pick<Reload, "node" | "file"> & { readonly reloadedAt: string };
 
 interface ReloadLogParts {
@@ -138,14 +139,20 @@ export class ReloadLog {
       if (difference === undefined) continue;
 
       const transition = digestOf([versions.before?.digest, versions.after?.digest]);
-      contents.push({ policy, summary: summarize(difference), keys: difference.keys, transition });
+      const kept = listNewlyKept(versions.before?.definition, versions.after?.definition);
+      const newlyKept = kept.length > 0 ? kept : undefined;
+      const summary = summarize(difference);
+      contents.push({ policy, summary, keys: difference.keys, transition, newlyKept });
     }
 
-    // The policies whose keys lose the most plans keep entries of their own.
+    // The policies whose keys lose the most plans keep entries of their own. Exports of usage need `newlyKept`.
     contents.sort((a, b) => b.keys!.losePlan - a.keys!.losePlan);
-    const others = contents.splice(MAX_ENTRIES);
-    if (others.length > 0 || settings.size > 0) contents.push(describeRest(others, settings));
-    return contents;
+    const hasOwnEntry = ({ newlyKept }: Content, index: number) =>
+      index < MAX_ENTRIES || newlyKept !== undefined;
+    const entries = contents.filter(hasOwnEntry);
+    const others = contents.filter((content, index) => !hasOwnEntry(content, index));
+    if (others.length > 0 || settings.size > 0) entries.push(describeRest(others, settings));
+    return entries;
   }
 
   /** Never rejects. The node reports an unreachable log already, and the timer tries again. */

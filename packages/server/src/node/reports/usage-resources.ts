@@ -10,6 +10,9 @@ const usageRow = resource("UsageRow", {
     v.literal(true),
     "True if an override makes the key unlimited. Nothing is counted then, so the row has no numbers.",
   ),
+  unknown: v.optional(
+    text("Why the key's total of the previous period is unknown. The row then has no numbers."),
+  ),
   name: v.optional(text("The name of the limit.")),
   unit: v.optional(text()),
   used: v.optional(count("The spent units, without those that open reservations hold.")),

@@ -154,7 +154,76 @@ test("--previous fails if no limit keeps that total", async (t) => {
   const { service } = await startInJanuary(t, { limits: [month(100, { keepPrevious: false })] });
   const outcome = await runUsage(service, "api --previous", "ada");
   assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });
-  assert.match(outcome.stderr, /"ada" keeps the total .* keepPrevious: true/);
+  assert.match(outcome.stderr, /"ada" is unknown: none of its limits .* keepPrevious: true/);
+});
+
+test("--previous has the last month of a key that has moved to a yearly plan", async (t) => {
+  const yearly = [month(12_000, { per: "year" })];
+  const node = await startInJanuary(t, { ...api, plans: { ...api.plans, yearly } });
+  await node.check("ada", 700);
+  node.clock.advanceMs(12 * DAY_MS);
+  await node.override({ key: "ada", plan: "yearly" });
+  await node.check("ada", 5);
+
+  const { stdout } = await runUsage(node.service, "api --previous", "ada");
+  assert.equal(stdout, `${HEADER}\nada,yearly,month,,700,,,${JANUARY}\n`);
+});
+
+const lossy = { limits: [month(100, { keepPrevious: false })] };
+const keeping = { limits: [month(100)] };
+
+test.for(["a reload", "a change at run time"])(
+  "--previous fails for a 0 if %s has set keepPrevious too late",
+  async (way, t) => {
+    const node = await startNode(t, { policies: { api: lossy } });
+    if (way === "a reload") {
+      const configuration = await createConfiguration({ policies: { api: keeping } });
+      await node.service.reload({ configuration });
+    } else {
+      await node.call("PUT", "/policies/api", { definition: keeping });
+    }
+
+    await eventually(async () => {
+      const outcome = await runUsage(node.service, "api --previous", "ada\nbob");
+      assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });
+      assert.match(
+        outcome.stderr,
+        /^The total of "ada" is unknown: keepPrevious was only set at 2/,
+      );
+      assert.match(outcome.stderr, /unknown for 2 of 2 keys/);
+    });
+  },
+);
+
+test("--previous trusts a 0 if keepPrevious was set before the period", async (t) => {
+  const node = await startInJanuary(t, lossy);
+  await node.call("PUT", "/policies/api", { definition: keeping });
+  node.clock.advanceMs(45 * DAY_MS);
+  assert.match((await runUsage(node.service, "api --previous", "ada")).stdout, /^ada,,month,,0,/m);
+});
+
+test("--previous fails for a key whose earlier plan kept no total, but not for a new key", async (t) => {
+  const policy = { ...keeping, plans: { free: lossy.limits, pro: keeping.limits } };
+  const node = await startNode(t, { policies: { api: policy } });
+  const { revision } = await node.override({ key: "ada", plan: "free" });
+  await node.override({ key: "ada", plan: "pro", revision });
+  await node.override({ key: "bob", plan: "pro" });
+
+  const { stderr } = await runUsage(node.service, "api --previous");
+  assert.match(stderr, /"ada" \(plan pro\) is unknown: until 2.* a limit without keepPrevious/);
+  assert.match(stderr, /unknown for 1 of 2 keys/);
+});
+
+test("--previous names every key with an unknown total, so that the others can be exported", async (t) => {
+  const node = await startInJanuary(t, { ...api, ...lossy });
+  await node.check("ada", 700);
+  node.clock.advanceMs(12 * DAY_MS);
+  await node.check("bob", 5);
+  await node.override({ key: "bob", plan: "pro" });
+
+  const outcome = await runUsage(node.service, "api --previous", "ada\nbob\neve");
+  assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });
+  assert.deepEqual(outcome.stderr.match(/(?<=^The total of ")\w+/gm), ["bob", "eve"]);
 });
 
 test("a file has a key on each line, or a column of keys", async (t) => {

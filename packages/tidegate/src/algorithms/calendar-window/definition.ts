@@ -146,6 +146,18 @@ function encodeZoneAndStart(timeZone: string, startsOn?: CalendarStart, startsAt
   return parts.join("/").replaceAll(":", "");
 }
 
+const ZONE_AND_START = /^(.*?)(?:\/(\d+|\d\d-\d\d|[a-z]+day))?(?:\/T(\d+))?$/;
+
+/** Restores the calendar of a rule. A rule lacks the size of its limit, so that is 0. */
+export function parseCalendarRule(rule: string): CalendarWindowLimit {
+  const [, zone, day = "", time = ""] = ZONE_AND_START.exec(rule.split(",")[2]!)!;
+  const timeZone = zone!.replace(/^((?:utc|gmt)[+-]\d\d?)(\d\d)$/i, "$1:$2");
+  const startsAt = time.match(/\d\d/g)?.join(":") ?? "";
+
+  const common = { limit: 0, name: undefined, soft: false, unit: undefined };
+  return CALENDAR_WINDOW.decode(common, rule, [timeZone, day, startsAt]);
+}
+
 /** All stored values are strings, but a day of the month must be a number again. The usual day is left out. */
 function decodeStartsOn(stored = ""): string | number | undefined {
   if (stored === "") return undefined;

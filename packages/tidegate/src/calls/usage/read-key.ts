@@ -14,6 +14,7 @@ import { hasChoice } from "../requests/target.ts";
 export interface CounterReading extends PartUsage {
   /** The policy with the unit, such as "chat/tokens". */
   readonly name: string;
+  readonly policy: CallPart["policy"];
   readonly isBlocked: boolean;
 }
 
@@ -121,7 +122,7 @@ function withFields(
   }
 }
 
-function readCounters(parts: readonly CallPart[]): Promise<CounterReading[]> {
+export function readCounters(parts: readonly CallPart[]): Promise<CounterReading[]> {
   return Promise.all(parts.map(readCounter));
 }
 
@@ -129,7 +130,7 @@ async function readCounter({ store, policy, key }: CallPart): Promise<CounterRea
   const { usage, decision } = await store.run({ kind: "usage", part: { policy, key, cost: 0 } });
 
   // Only a block denies a cost of 0.
-  return { ...usage!, name: policy.name, isBlocked: !decision.allowed };
+  return { ...usage!, name: policy.name, policy, isBlocked: !decision.allowed };
 }
 
 function isInUse({ limits }: CounterReading): boolean {

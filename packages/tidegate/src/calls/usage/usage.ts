@@ -1,7 +1,6 @@
 // Limiter.usage() for one key: how much of each limit it has used, and whether it is blocked. read-key.ts gets the
 // counts from the store, and this file puts them into the public form.
 
-import { PREVIOUS_START } from "../../algorithms/calendar-window/calendar.ts";
 import { formatInstant } from "../../algorithms/state/state.ts";
 import { omitUndefined } from "../../decisions/optional-fields.ts";
 import type { LimitUsage } from "../../decisions/usage.ts";
@@ -22,7 +21,7 @@ export async function usageOfKey(requested: PartList): Promise<KeyUsage> {
   return toKeyUsage(await readKey(requested));
 }
 
-function toKeyUsage({ list, counters }: KeyReading): KeyUsage {
+export function toKeyUsage({ list, counters }: KeyReading): KeyUsage {
   const { entry, key, target, parts } = list.firstRequest;
   if (isOnCredit(parts)) throw onCreditError(entry);
 
@@ -34,52 +33,6 @@ function toKeyUsage({ list, counters }: KeyReading): KeyUsage {
     limits: isUnlimited(target) ? [] : inOrderOf(target.limits, withGranted(usages, target.limits)),
     ...describeBlock(target, counters),
     source: counters[0]?.source ?? "local",
-  });
-}
-
-/** The period before the present one of a calendar window with `keepPrevious`. */
-export type PreviousPeriod = Pick<
-  LimitUsage,
-  "name" | "unit" | "used" | "periodStart" | "periodEnd"
->;
-
-/**
- * Like `usage` for one key, for the service. It adds each `previous` total with its dates, also if unlimited.
- * @throws TidegateError as `usage`.
- */
-export async function readUsageWithPrevious(
-  limiter: Limiter,
-  request: KeyRequest,
-): Promise<{ usage: KeyUsage; previous: PreviousPeriod[] }> {
-  const context = contextOf(limiter);
-  const requested = createParts(context, request, { withFixed: true });
-  const reading = await context.calls.track(readKey(requested));
-
-  const usage = toKeyUsage(reading);
-  const { limits } = reading.list.firstRequest.target;
-  const counted = inOrderOf(
-    limits,
-    reading.counters.flatMap((counter) => counter.limits),
-  );
-  return { usage, previous: counted.flatMap((limit) => findPrevious(limit, limits) ?? []) };
-}
-
-function findPrevious(
-  { name, unit, previous, periodStart }: LimitUsage,
-  { policies }: LimitSet,
-): PreviousPeriod | undefined {
-  const policy = policies.find(({ limitNames }) => limitNames.includes(name));
-  const limit = policy?.limits[policy.limitNames.indexOf(name)];
-  if (limit?.algorithm !== "calendar-window") return undefined;
-  if (previous === undefined || periodStart === undefined) return undefined;
-
-  const boundaries = limit.calendar.boundariesAround(1_000 * Date.parse(periodStart));
-  return omitUndefined<PreviousPeriod>({
-    name,
-    unit,
-    used: previous,
-    periodStart: formatInstant(boundaries[PREVIOUS_START]!),
-    periodEnd: periodStart,
   });
 }
 

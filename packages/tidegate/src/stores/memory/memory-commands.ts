@@ -4,12 +4,15 @@
 //
 // Lua twins: redis/lua/commands.lua and take.lua. A differential test keeps both sides equal, so change them together.
 
-import { metadataOf } from "../../algorithms/state/metadata.ts";
+import { countsOf } from "../../algorithms/changed-limits.ts";
+import { sameRules } from "../../algorithms/compare-limits.ts";
+import { endOf, metadataOf } from "../../algorithms/state/metadata.ts";
+import { storedIdOf } from "../../algorithms/state/stored-rules.ts";
 import { withLimits } from "../../decisions/create-decision.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import { buildUsage } from "../../decisions/usage.ts";
 import { MEMORY_FULL, TidegateError } from "../../errors.ts";
-import type { Command, Outcome, Part } from "../../ports/store.ts";
+import type { Command, FormerWindow, Outcome, Part } from "../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
 import { chooseTombstone } from "../tombstones.ts";
 import { GiveCommands } from "./give-commands.ts";
@@ -112,10 +115,27 @@ export class MemoryCommands {
       limits: buildUsage(policy, answerForOneUnit, this.steps.ledgers.holdsOf(part, now)),
       blockedUntil: answer.blockedUs > 0 ? now + answer.blockedUs : 0,
       chosen: metadataOf(answer.state).choice,
+      formerWindows: this.#listFormerWindows(part, now),
       source: "local",
     } as const;
 
     const outcome = buildUntakenOutcome([part], [answer], { done: true, at: now, source: "local" });
     return { ...outcome, usage };
+  }
+
+  #listFormerWindows({ policy, key }: Part, now: number): FormerWindow[] | undefined {
+    const location = this.#space.findAsStored(policy, key);
+    if (location === undefined) return undefined;
+
+    const storedLimits = location.table.limitsOf(location.slot);
+    const state = location.table.stateWithMetadata(location.slot, now);
+    const unconverted = sameRules(storedLimits, policy.limits) ? [] : countsOf(storedLimits, state);
+
+    const windows = [...unconverted, ...metadataOf(state).inactive]
+      .filter((count) => count.limit.algorithm === "calendar-window" && endOf(count) > now)
+      .map(({ limit, numbers }) => {
+        return { id: storedIdOf(limit), rule: limit.rule, numbers: [...numbers], at: now };
+      });
+    return windows.length > 0 ? windows : undefined;
   }
 }

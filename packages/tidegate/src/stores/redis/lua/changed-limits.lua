@@ -169,6 +169,8 @@ function ChangedLimits.carryOver(key, rulesAt)
     counts[#counts + 1] = count
   end
 
+  key.unconverted = counts
+
   local states, isObsolete = {}, {}
   for index, limit in ipairs(key.limits) do
     local count, obsoleteByCandidate = chooseCount(counts, predecessors[index], limit)

@@ -10,6 +10,7 @@
 --   metadata      its block, the plan of its last check, and the counts of limits that it had before
 --   ledger        its holds, refunds and last reset; nil if it has none
 --   endedLedger   the stored form of a ledger that has ended, which is written back unchanged; optional
+--   unconverted   if it is stored under other limits: its counts as they were read, with the inactive ones
 --   value         the stored string without its trailer; false if the key is missing
 --   trailer       the stored spans of its sliding windows, or ''
 --   oldEnd        an instant that its expiry in Redis covers; 0 if that is unknown
@@ -31,6 +32,7 @@ local FOR_PEEK, FOR_CHANGE = true, false
 -- Returns the key at a position in KEYS, to change it. It is read on first use, since a retry may not need it.
 function Keys.forChange(position)
   local key = changed[position] or KeyReader.read(position, FOR_CHANGE)
+  key.unconverted = nil
   changed[position] = key
   return key
 end
@@ -53,6 +55,7 @@ end
 -- Turns a key from forPeek() into one from forChange(). The peek must not have skipped any entries.
 function Keys.keepChanges(position, key)
   Entries.allowWrites(key.limits)
+  key.unconverted = nil
   changed[position] = key
 end
 

@@ -1,13 +1,18 @@
 -- The command that reads the usage of a key. It changes nothing. Its answer is:
 --
 --   optional prefix | status | answer for the key | number of holds | each hold | each limit's wait for one unit
+--   | number of former windows | each former window
 --
--- A hold is the start of a period, and the units of that period that open reservations hold.
+-- A hold is the start of a period, and the units of that period that open reservations hold. A former window is the
+-- count of a calendar window that the key had earlier: "!<id> <rule>", and the numbers of its state.
 
 local Answers = require('answers')
+local Call = require('call')
+local Counts = require('counts')
 local Holds = require('holds')
 local KeyState = require('key-state')
 local Keys = require('keys')
+local Metadata = require('metadata')
 local Numbers = require('numbers')
 local Reply = require('reply')
 
@@ -32,6 +37,22 @@ local function pushWaitsForOneUnit(key)
   end
 end
 
+local function pushFormerWindows(key)
+  local counts = key.unconverted or key.metadata.inactiveUntil > 0 and Metadata.loadInactive(key) or {}
+
+  Reply.push(0)
+  local numberAt = Reply.length
+  for _, count in ipairs(counts) do
+    if count.limit.kind == 'calendar-window' and Counts.endOf(count) > Call.now then
+      Reply.addOneAt(numberAt)
+      Reply.push('!' .. count.limit.id .. ' ' .. count.limit.rule)
+      for _, number in ipairs(count.state) do
+        Reply.push(number)
+      end
+    end
+  end
+end
+
 function Usage.run(parts)
   local position = parts[1].position
   local key = Keys.forPeek(position)
@@ -42,6 +63,7 @@ function Usage.run(parts)
   Answers.pushStates(parts)
   pushHolds(Keys.forPeek(position))
   pushWaitsForOneUnit(Keys.forPeek(position))
+  pushFormerWindows(key)
 end
 
 return Usage

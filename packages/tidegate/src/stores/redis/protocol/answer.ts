@@ -8,6 +8,7 @@
 // only for policies with thresholds. A command with an id leaves a *record* of its answer, from which a retry is
 // answered.
 
+import { CALENDAR_WIDTH } from "../../../algorithms/calendar-window/window-state.ts";
 import { consumed } from "../../../algorithms/dispatch.ts";
 import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { withLimits } from "../../../decisions/create-decision.ts";
@@ -15,7 +16,7 @@ import { buildUsage } from "../../../decisions/usage.ts";
 import { type Crossing, findCrossings, type KeyLevels } from "../../../policy/crossings.ts";
 import { joinChoice } from "../../../policy/stored-choice.ts";
 import type { CountFeed } from "../../../ports/count-feed.ts";
-import type { Command, Outcome, Part, PartUsage } from "../../../ports/store.ts";
+import type { Command, FormerWindow, Outcome, Part, PartUsage } from "../../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome, withCrossings } from "../../build-outcome.ts";
 import { type NumberReader, next, type PartAnswer, readPart } from "../../part-answer.ts";
 
@@ -131,7 +132,7 @@ function readWithoutTake(
   return outcome;
 }
 
-/** Reads the numbers that only the answer to usage has: the holds of reservations, and each limit's wait for a unit. */
+/** Reads the items that only the answer to usage has; lua/usage.lua lists them. */
 function readUsage(
   { policy }: Part,
   { state, blockedUs }: PartAnswer,
@@ -146,10 +147,20 @@ function readUsage(
     return { at, held, until: Number.POSITIVE_INFINITY };
   });
   const waits = policy.limits.map(() => next(reply));
+  const formerWindows = readFormerWindows(reply);
 
   const limits = buildUsage(policy, { state, waits }, holds);
   const blockedUntil = blockedUs === 0 ? 0 : nowOf(reply) + blockedUs;
-  return { limits, blockedUntil, chosen, source: "store" };
+  return { limits, blockedUntil, chosen, formerWindows, source: "store" };
+}
+
+function readFormerWindows(reply: NumberReader): FormerWindow[] | undefined {
+  const windows = Array.from({ length: next(reply) }, () => {
+    const [id, rule] = String(next(reply)).slice(1).split(" ");
+    const numbers = Array.from({ length: CALENDAR_WIDTH }, () => next(reply));
+    return { id: id!, rule: rule!, numbers, at: nowOf(reply) };
+  });
+  return windows.length > 0 ? windows : undefined;
 }
 
 /** Reads the answer to a command whose id has a record or a permit already. lua/answers.lua writes it. */
