@@ -5,7 +5,6 @@ import type { Limit } from "tidegate";
 import type { PreviousTotal } from "tidegate/internal/service";
 import {
   type Change,
-  type ChangeValue,
   type LivePolicy,
   type OverrideDefinition,
   type PolicyDefinition,
@@ -39,7 +38,7 @@ export function createLossFinder(
   const { name, definition } = policy;
 
   const inFile = (policies.inFile(name, undefined) ?? undefined) as PolicyDefinition | undefined;
-  const define = (value: Change["before"]) => policyAfterChange(value as ChangeValue, inFile);
+  const define = (value: Change["before"]) => policyAfterChange(value as Change["after"], inFile);
   const starts: (KeptWindow & { at: string })[] = [];
   for (const { kind, at, before, after, newlyKept, policy: changed } of log.changes) {
     if (changed !== name) continue;

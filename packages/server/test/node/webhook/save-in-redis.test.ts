@@ -75,7 +75,7 @@ test("the webhooks of a crashed node are taken over when their lease ends", {
   const other = await startQueue(t, redis, 204);
   await other.runUntilSaved(1);
   assert.match(other.logger.lines[0]!.message, /damaged/);
-  assert.deepEqual(other.receiver.received, []);
+  assert.equal(other.queue.size + other.receiver.received.length, 0);
 
   await redis.client.zadd(KEY, 0, leased!);
   await other.runUntilSaved(0);
