@@ -5056,7 +5056,7 @@ if nextKey or list and list[commandAt] then
           items[length] = 0
           local numberAt = length
           for _2, count in ipairs(counts) do
-            if count.limit.kind == 'calendar-window' and F[151](count) > now then -- Counts.endOf
+            if count.limit.keepsPrevious and F[151](count) > now then -- Counts.endOf
               items[numberAt] = items[numberAt] + 1
               do
                 local item = '!' .. count.limit.id .. ' ' .. count.limit.rule
@@ -5083,5 +5083,5 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script a90bc368a281dac524c84a502b94382b2b346132 and "user_script:12", see line 12.
+-- If an error of Redis names the script 70e624f1c9aaced1682a22b6b9b054eb054c7ee7 and "user_script:12", see line 12.
 -- Redis runs the same lines with short names. In the repository, `node scripts/lua/locate.mjs 12` finds their source.

@@ -7,7 +7,7 @@ import type { LivePolicy } from "tidegate-control";
 import { inSlices, nextTick, type Steps } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { withinOpenReads } from "../../calls/open-reads.ts";
-import { createLossFinder } from "../../node/changes/kept-totals.ts";
+import { isAlike, listKeptSince } from "../../node/changes/kept-totals.ts";
 import { whyCountsAreUnknown, whyLimitsAreUnknown } from "../../node/reports/explain-code.ts";
 import { overridesAt } from "../../node/reports/pages.ts";
 import type { KeyList, UsageReport, UsageRow } from "../../node/reports/usage-resources.ts";
@@ -20,7 +20,7 @@ import { getStatus } from "./status-route.ts";
 const BATCH_SIZE = 100;
 
 const NOT_KEPT = "none of its limits is a calendar window with keepPrevious: true";
-const FORMER_LIMIT = "it was counted under an earlier limit, which has not passed its total on";
+const UNCLEAR = "an earlier limit has a total for that period, but the later one has none";
 
 type Reading = Awaited<ReturnType<typeof readUsageWithPrevious>>;
 
@@ -107,26 +107,27 @@ function toRows(key: string, { usage: { plan, limits } }: Reading): UsageRow[] {
 /** If a total is unknown, the key's only row has the reason. The call goes on, so that it names all such keys. */
 function createPreviousRows(call: AdminCall, policy: LivePolicy): typeof toRows {
   const { control } = call.node;
-  const findLoss = createLossFinder(control, policy, sharedNowMs(call));
+  const starts = listKeptSince(control, policy.name);
 
-  return (key, { usage: { plan, limits }, previous }) => {
+  return (key, { usage: { plan, limits }, previous, inherited }) => {
     const isUnlimited = limits.length === 0;
     if (isUnlimited && previous.every(({ used }) => used === 0)) return [{ key, unlimited: true }];
 
-    // The key may be a credential, and the reason may reach a log.
-    const storedKey = control.policies.hashKey(policy.name, key);
     const unknownBecause = (cause: string) => {
+      // The key may be a credential, and the reason may reach a log.
+      const shown = show(control.policies.hashKey(policy.name, key));
       const ofPlan = plan === undefined ? "" : ` (plan ${plan})`;
-      return [
-        { key, plan, unknown: `The total of ${show(storedKey)}${ofPlan} is unknown: ${cause}.` },
-      ];
+      return [{ key, plan, unknown: `The total of ${shown}${ofPlan} is unknown: ${cause}.` }];
     };
 
     if (previous.length === 0) return unknownBecause(NOT_KEPT);
     for (const total of previous) {
-      if (total.used === undefined) return unknownBecause(FORMER_LIMIT);
-      const loss = total.used === 0 ? findLoss(storedKey, plan, total) : undefined;
-      if (loss !== undefined) return unknownBecause(loss);
+      if (total.used === undefined) return unknownBecause(UNCLEAR);
+      if (total.used > 0 || !inherited.includes(total.name)) continue;
+      const late = starts.find(
+        (start) => start.plan === plan && isAlike(start, total) && start.at > total.periodStart,
+      );
+      if (late !== undefined) return unknownBecause(`keepPrevious was only set at ${late.at}`);
     }
     return previous.map(({ per: _, ...total }) => ({ key, plan, ...total }));
   };

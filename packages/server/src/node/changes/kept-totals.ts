@@ -1,15 +1,8 @@
-// Finds out from the log of changes since when the totals of a key are kept. Without `keepPrevious`, a count expires at
+// Finds out from the log of changes since when the totals of a plan are kept. Without `keepPrevious`, a count expires at
 // the end of its period. So if that option came later, a total of 0 may stand for a count that is gone.
 
 import type { Limit } from "tidegate";
-import type { PreviousTotal } from "tidegate/internal/service";
-import {
-  type Change,
-  type LivePolicy,
-  type OverrideDefinition,
-  type PolicyDefinition,
-  policyAfterChange,
-} from "tidegate-control";
+import { type Change, type PolicyDefinition, policyAfterChange } from "tidegate-control";
 import type { Control } from "./control.ts";
 
 type KeptWindow = NonNullable<Change["newlyKept"]>[number];
@@ -28,41 +21,17 @@ export function listNewlyKept(
   });
 }
 
-/** Returns a function that tells why a key may have lost a total; undefined if the log has no such change. */
-export function createLossFinder(
-  { changes, policies }: Control,
-  policy: LivePolicy,
-  nowMs: number,
-) {
-  const { log } = changes;
-  const { name, definition } = policy;
-
+/** Returns the calendar windows of a policy and its plans that the log shows to have got `keepPrevious`, and when. */
+export function listKeptSince({ changes, policies }: Control, name: string) {
   const inFile = (policies.inFile(name, undefined) ?? undefined) as PolicyDefinition | undefined;
   const define = (value: Change["before"]) => policyAfterChange(value as Change["after"], inFile);
   const starts: (KeptWindow & { at: string })[] = [];
-  for (const { kind, at, before, after, newlyKept, policy: changed } of log.changes) {
+  for (const { kind, at, before, after, newlyKept, policy: changed } of changes.log.changes) {
     if (changed !== name) continue;
     const windows = kind === "policy" ? listNewlyKept(define(before), define(after)) : newlyKept;
     for (const window of windows ?? []) starts.push({ ...window, at });
   }
-
-  function leavesLossyLimits({ before }: Change, total: PreviousTotal): boolean {
-    // A key without an earlier override may be a new customer, whose 0 is true.
-    const { plan, limits } = (before ?? {}) as OverrideDefinition;
-    const former = limits ?? (plan === undefined ? [] : limitsOf(definition, plan));
-    return listLossyWindows(former).some((window) => isAlike(window, total));
-  }
-
-  return (key: string, plan: string | undefined, total: PreviousTotal): string | undefined => {
-    const isLate = ({ at }: { at: string }) => at > total.periodStart;
-    const start = starts.find((kept) => isLate(kept) && kept.plan === plan && isAlike(kept, total));
-    if (start !== undefined) return `keepPrevious was only set at ${start.at}`;
-
-    const move = (["override", "plan"] as const)
-      .flatMap((kind) => log.layersOf({ kind, policy: name, key }, nowMs))
-      .find((change) => isLate(change) && leavesLossyLimits(change, total));
-    return move && `until ${move.at}, it had a limit without keepPrevious`;
-  };
+  return starts;
 }
 
 function limitsOf(policy: PolicyDefinition | undefined, plan: string | undefined) {
@@ -81,6 +50,6 @@ function listLossyWindows(limits: readonly Limit[]) {
   );
 }
 
-function isAlike(a: KeptWindow, b: KeptWindow): boolean {
+export function isAlike(a: KeptWindow, b: KeptWindow): boolean {
   return a.per === b.per && a.unit === b.unit;
 }

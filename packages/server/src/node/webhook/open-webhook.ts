@@ -7,7 +7,7 @@ import type { Control } from "../changes/control.ts";
 import type { Database } from "../database/database.ts";
 import type { NodeSettings } from "../node-settings.ts";
 import { saveInDatabase } from "./save-in-database.ts";
-import type { Saver } from "./saver.ts";
+import type { Saver, SaverParts } from "./saver.ts";
 import { createMessage } from "./webhook-message.ts";
 import { WebhookQueue } from "./webhook-queue.ts";
 
@@ -29,9 +29,18 @@ export async function openWebhook(parts: WebhookParts): Promise<Webhook | undefi
   const { url, secret: secrets } = configuration.webhook ?? {};
   if (url === undefined || secrets === undefined) return undefined;
 
-  const report = (problems: readonly string[]) => control.problems.set("webhook", problems);
-  const queue = new WebhookQueue({ receiver: { url, secrets }, timers, logger, report });
-  const saver = await startSaving(queue, parts);
+  const problems: Record<string, readonly string[]> = {};
+  const reportOf = (source: string) => (present: readonly string[]) => {
+    problems[source] = present;
+    control.problems.set("webhook", Object.values(problems).flat());
+  };
+  const queue = new WebhookQueue({
+    receiver: { url, secrets },
+    timers,
+    logger,
+    report: reportOf("queue"),
+  });
+  const saver = await startSaving(parts, { queue, timers, logger, report: reportOf("saver") });
   telemetry.webhook = {
     send: (crossing) => queue.add(createMessage(crossing, timers.timestamp())),
   };
@@ -46,15 +55,17 @@ export async function openWebhook(parts: WebhookParts): Promise<Webhook | undefi
   };
 }
 
-async function startSaving(queue: WebhookQueue, parts: WebhookParts): Promise<Saver> {
-  const { configuration, database, timers, logger } = parts;
-  if (database !== undefined) return saveInDatabase(database, { queue, timers, logger });
+async function startSaving(
+  { configuration, database }: WebhookParts,
+  parts: SaverParts,
+): Promise<Saver> {
+  if (database !== undefined) return saveInDatabase(database, parts);
   if (configuration.store === "memory") {
-    return { stop: async () => ({ count: queue.size, reason: "data.directory is not set" }) };
+    return { stop: async () => ({ count: parts.queue.size, reason: "data.directory is not set" }) };
   }
 
   const { saveInRedis } = await import("./save-in-redis.ts");
-  return saveInRedis(configuration, { queue, timers, logger });
+  return saveInRedis(configuration, parts);
 }
 
 function* webhookMetrics({ counts, size }: WebhookQueue): Generator<Metric> {

@@ -1,6 +1,6 @@
 // Saves the waiting webhooks of a node without a data directory in Redis. Such a node may never come back under its
 // name, so any node can take its messages over. A node holds each message on a lease, which it renews while it runs,
-// and ends when it stops. After a crash, the lease runs out.
+// and ends when it stops or gets 410. After a crash, the lease runs out.
 
 import { messageOf } from "tidegate/internal/platform";
 import { connectRedis } from "tidegate/internal/redis";
@@ -21,27 +21,31 @@ const POLL_EVERY_MS = 5_000;
 /** Checks run between two calls of this many messages. */
 const PAGE_SIZE = 200;
 const NEVER = Number.NEGATIVE_INFINITY;
+/** Another node may hold a released message, so a second release would end that node's lease. */
+const RELEASED = Number.POSITIVE_INFINITY;
 
 export function saveInRedis({ store, redis }: NodeSettings, parts: SaverParts): Saver {
-  const { queue, timers, logger } = parts;
+  const { queue, timers, logger, report } = parts;
   // The connection of the cluster closes before the limiter has reported its last thresholds.
   const connection = connectRedis(store, toRedisOptions(redis));
   const keyspace = new AdminKeyspace(connection, redis.prefix, () => false);
 
-  /** By the text of each message in Redis: when this node has last leased it. */
+  /** By the text of each message in Redis: when this node has last leased it, or RELEASED. */
   const leasedAtMs = new Map<string, number>();
   let polledAtMs = NEVER;
   let isStopping = false;
   let reason = "Redis does not answer";
+  const isSending = () => !isStopping && !queue.isGone;
 
   async function exchange(held: string[], finished: string[]): Promise<void> {
     const nowMs = timers.now();
-    const room = isStopping ? 0 : Math.min(MAX_WAITING - queue.size, PAGE_SIZE);
-    const args = [isStopping ? 0 : LEASE_MS, MAX_AGE_MS, room, held.length, ...held, ...finished];
+    const [leaseMs, leasedAt] = isSending() ? [LEASE_MS, nowMs] : [0, RELEASED];
+    const room = isSending() ? Math.min(MAX_WAITING - queue.size, PAGE_SIZE) : 0;
+    const args = [leaseMs, MAX_AGE_MS, room, held.length, ...held, ...finished];
     const taken = await keyspace.runScript<string[]>(LEASE_WEBHOOKS, ["webhooks"], args);
 
     for (const text of finished) leasedAtMs.delete(text);
-    for (const text of [...held, ...taken]) leasedAtMs.set(text, nowMs);
+    for (const text of [...held, ...taken]) leasedAtMs.set(text, leasedAt);
     for (const message of taken.map(parseMessage)) {
       if (message === undefined) logger.error({}, "a saved webhook is damaged, and was dropped");
       else queue.add(message);
@@ -54,21 +58,22 @@ export function saveInRedis({ store, redis }: NodeSettings, parts: SaverParts): 
 
   const save = withoutOverlap(async () => {
     const nowMs = timers.now();
-    const isDue = (text: string) =>
-      isStopping || nowMs - (leasedAtMs.get(text) ?? NEVER) >= RENEW_EVERY_MS;
+    const dueUntilMs = isSending() ? nowMs - RENEW_EVERY_MS : nowMs;
 
     const waiting = new Set(listWaiting());
-    const held = [...waiting].filter(isDue);
+    const held = [...waiting].filter((text) => (leasedAtMs.get(text) ?? NEVER) <= dueUntilMs);
     const finished = [...leasedAtMs.keys()].filter((text) => !waiting.has(text));
     try {
       // The newest messages come first, because Redis may lack them.
       while (held.length + finished.length > 0) {
         await exchange(held.splice(-PAGE_SIZE), finished.splice(-PAGE_SIZE));
       }
-      if (!isStopping && nowMs - polledAtMs >= POLL_EVERY_MS) await exchange([], []);
+      if (isSending() && nowMs - polledAtMs >= POLL_EVERY_MS) await exchange([], []);
+      report([]);
     } catch (error) {
-      // The next round tries again. The node reports an outage of Redis already.
+      // The next round tries again.
       reason = messageOf(error);
+      if (waiting.size > 0) report([`the waiting webhooks cannot be saved in Redis: ${reason}`]);
     }
   });
   const stopTimer = timers.every(SAVE_EVERY_MS, save);

@@ -11,6 +11,7 @@ export interface SaverParts {
   readonly queue: WebhookQueue;
   readonly timers: Timers;
   readonly logger: Logger;
+  readonly report: (problems: readonly string[]) => void;
 }
 
 export interface Saver {

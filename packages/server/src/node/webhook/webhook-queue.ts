@@ -49,6 +49,8 @@ export class WebhookQueue {
   readonly counts = { delivered: 0, failed: 0, dropped: 0 };
   /** Rises whenever a message is added or removed. */
   version = 0;
+  /** Set once the receiver has answered 410, by which it asks for no more webhooks. */
+  isGone = false;
 
   readonly #options: QueueOptions;
   /** All messages that are not delivered yet, by id. */
@@ -60,8 +62,6 @@ export class WebhookQueue {
   readonly #stopTimer: () => void;
   readonly #logDrop: (fields: object) => void;
   #pausedUntilMs = 0;
-  /** Set once the receiver has answered 410, by which it asks for no more webhooks. */
-  #isGone = false;
   #hasProblem = false;
 
   constructor(options: QueueOptions) {
@@ -119,7 +119,7 @@ export class WebhookQueue {
     const nowMs = timers.now();
     const oldestAt = timers.timestamp(MAX_AGE_MS);
 
-    let isFailing = this.#isGone;
+    let isFailing = this.isGone;
     for (const entry of this.#entries.values()) {
       if (entry.message.at < oldestAt) {
         this.#remove(entry);
@@ -144,7 +144,7 @@ export class WebhookQueue {
 
   #sendReady(): void {
     const isPaused = this.#options.timers.now() < this.#pausedUntilMs;
-    if (isPaused || this.#isGone || this.#closing.signal.aborted) return;
+    if (isPaused || this.isGone || this.#closing.signal.aborted) return;
 
     for (const entry of this.#ready) {
       if (this.#inFlight.size >= MAX_IN_FLIGHT) return;
@@ -192,7 +192,7 @@ export class WebhookQueue {
   #reportFailure({ status, reason }: DeliveryFailure): void {
     const { report } = this.#options;
     if (status === HTTP_GONE) {
-      this.#isGone = true;
+      this.isGone = true;
       report(["webhook.url has answered 410 Gone, so no webhooks are sent until a restart"]);
     } else if (!this.#hasProblem) {
       report([`a webhook to webhook.url has failed, and will be retried: ${reason}`]);

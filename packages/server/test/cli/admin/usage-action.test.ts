@@ -195,31 +195,47 @@ test.for(["a reload", "a change at run time"])(
   },
 );
 
-test("--previous trusts a 0 if keepPrevious was set before the period", async (t) => {
-  const node = await startInJanuary(t, lossy);
+test("--previous trusts a 0 once keepPrevious was set before the period", async (t) => {
+  // The log of changes has the real time.
+  const clock = manualClock(Date.now());
+  const node = await startNode(t, { policies: { api: lossy } }, { clock });
   await node.call("PUT", "/policies/api", { definition: keeping });
-  node.clock.advanceMs(45 * DAY_MS);
+  assert.equal((await runUsage(node.service, "api --previous", "ada")).code, 2);
+
+  clock.advanceMs(63 * DAY_MS);
   assert.match((await runUsage(node.service, "api --previous", "ada")).stdout, /^ada,,month,,0,/m);
 });
 
-test("--previous fails for a key whose earlier plan kept no total, but not for a new key", async (t) => {
+test("--previous trusts the 0 of a key's own limit if the policy gets keepPrevious", async (t) => {
+  const node = await startNode(t, { policies: { api: lossy } });
+  await node.override({ key: "ada", limits: [month(7)] });
+  await node.override({
+    key: "bob",
+    limits: [tokenBucket({ name: "burst", capacity: 9, refill: "1/d" })],
+  });
+  await node.call("PUT", "/policies/api", { definition: keeping });
+  await node.call("POST", "/policies/api/grants", { key: "eve", units: 5 });
+
+  assert.match((await runUsage(node.service, "api --previous", "ada")).stdout, /^ada,,month,,0,/m);
+  assert.match(
+    (await runUsage(node.service, "api --previous", "ada\nbob\neve")).stderr,
+    /"bob".*\n.*2 of 3 keys/,
+  );
+});
+
+test("--previous has a 0 for a key that signs up on a free plan and upgrades", async (t) => {
   const policy = { ...keeping, plans: { free: lossy.limits, pro: keeping.limits } };
   const node = await startNode(t, { policies: { api: policy } });
   const { revision } = await node.override({ key: "ada", plan: "free" });
+  await node.check("ada");
   await node.override({ key: "ada", plan: "pro", revision });
-  await node.override({ key: "bob", plan: "pro" });
-
-  const { stderr } = await runUsage(node.service, "api --previous");
-  assert.match(stderr, /"ada" \(plan pro\) is unknown: until 2.* a limit without keepPrevious/);
-  assert.match(stderr, /unknown for 1 of 2 keys/);
+  assert.match((await runUsage(node.service, "api --previous")).stdout, /^ada,pro,month,,0,/m);
 });
 
 test("--previous names every key with an unknown total, so that the others can be exported", async (t) => {
   const node = await startInJanuary(t, { ...api, ...lossy });
   await node.check("ada", 700);
   node.clock.advanceMs(12 * DAY_MS);
-  await node.check("bob", 5);
-  await node.override({ key: "bob", plan: "pro" });
 
   const outcome = await runUsage(node.service, "api --previous", "ada\nbob\neve");
   assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });

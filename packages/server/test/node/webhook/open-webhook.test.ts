@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Webhook } from "standardwebhooks";
+import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { type TestContext, test } from "vitest";
@@ -116,6 +117,30 @@ test("with Redis and no data directory, another node delivers the webhooks of a 
     [[failing.received[0]!.body, failing.received[0]!.headers["webhook-id"]]],
   );
   assert.doesNotMatch(JSON.stringify(first.log.lines), /webhooks were lost/);
+});
+
+test("a node reports that Redis cannot save its webhooks, beside a failed delivery", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  const receiver = await startReceiver(t);
+  receiver.answer = { status: 500 };
+  const node = await start(t, receiver.url, { store: redis.url });
+  const problems = async () => JSON.stringify(await node.status());
+
+  // The saver needs this command, and the check does not.
+  await redis.client.call("ACL", "SETUSER", "default", "-zadd");
+  await node.check("ada", 8);
+  await eventually(async () => {
+    const shown = await problems();
+    assert.match(shown, /webhooks cannot be saved in Redis/);
+    assert.match(shown, /will be retried/);
+  });
+
+  await redis.client.call("ACL", "SETUSER", "default", "+zadd");
+  await eventually(async () => assert.doesNotMatch(await problems(), /webhooks cannot be saved/));
+  assert.match(await problems(), /will be retried/);
 });
 
 test("without Redis and a data directory, the stop logs how many webhooks it loses", async (t) => {

@@ -32,7 +32,7 @@ async function startQueue(t: TestContext, redis: RedisServer, status: number) {
     store: redis.url,
     redis: { prefix: "t" },
   });
-  const saver = saveInRedis(settings, { queue, timers, logger });
+  const saver = saveInRedis(settings, { queue, timers, logger, report: () => undefined });
   let stopped: ReturnType<typeof saver.stop> | undefined;
   const stop = () => (stopped ??= saver.stop());
   t.onTestFinished(() => void stop());
@@ -44,14 +44,14 @@ async function startQueue(t: TestContext, redis: RedisServer, status: number) {
       timers.advance(1_000);
       assert.equal(await redis.client.zcard(KEY), count);
     });
-  return { receiver, logger, queue, stop, add, runUntilSaved };
+  return { receiver, timers, logger, queue, stop, add, runUntilSaved };
 }
 
 test("a stop hands over more webhooks than fit into one call", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await openRedis(t);
-  const first = await startQueue(t, redis, 410);
+  const first = await startQueue(t, redis, 503);
   for (let index = 0; index < 450; index += 1) first.add(`msg_${index}`);
   assert.equal((await first.stop()).count, 0);
 
@@ -61,11 +61,47 @@ test("a stop hands over more webhooks than fit into one call", {
   assert.equal(ids.size, 450);
 });
 
+test("a stop releases each webhook once, so that it ends no lease of another node", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await openRedis(t);
+  const node = await startQueue(t, redis, 503);
+  node.add("msg_0");
+  await node.runUntilSaved(1);
+  await redis.client.config("RESETSTAT");
+
+  for (let index = 1; index < 450; index += 1) node.add(`msg_${index}`);
+  await node.stop();
+  assert.match(await redis.client.info("commandstats"), /cmdstat_zadd:calls=450,/);
+});
+
+test("a node that got 410 releases its webhooks, and takes none", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await openRedis(t);
+  const gone = await startQueue(t, redis, 410);
+  gone.add("msg_1");
+  await eventually(() => assert.equal(gone.queue.counts.failed, 1));
+
+  await redis.client.zadd(
+    KEY,
+    0,
+    JSON.stringify({ id: "msg_2", at: gone.timers.timestamp(), body: "{}" }),
+  );
+  gone.timers.advance(5_000);
+  await gone.runUntilSaved(2);
+  assert.equal(gone.queue.size, 1);
+
+  const working = await startQueue(t, redis, 204);
+  await working.runUntilSaved(0);
+  assert.equal(working.receiver.received.length, 2);
+});
+
 test("the webhooks of a crashed node are taken over when their lease ends", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await openRedis(t);
-  const crashed = await startQueue(t, redis, 410);
+  const crashed = await startQueue(t, redis, 503);
   crashed.add("msg_1");
   await crashed.runUntilSaved(1);
   const [leased] = await redis.client.zrange(KEY, "0", "0");
@@ -86,7 +122,7 @@ test("a node restores the webhooks that Redis has lost, and counts those that it
   skip: withoutRedis,
 }, async (t) => {
   const redis = await openRedis(t);
-  const node = await startQueue(t, redis, 410);
+  const node = await startQueue(t, redis, 503);
   node.add("msg_1");
   await node.runUntilSaved(1);
   await redis.client.flushall();

@@ -1,18 +1,15 @@
 // The totals of a key's previous periods, from which a service bills. `usage` has only those of the present limits.
 // But a key that has moved from a monthly to a yearly plan has last month's total in the count of its former limit.
-//
-// A total above 0 is always right. A total of 0 may also mean that it was not kept, and a former count can reveal that.
 
 import {
   advanceCalendarWindow,
   type CalendarWindowLimit,
 } from "../../algorithms/calendar-window/arithmetic.ts";
-import { type CalendarPeriod, PREVIOUS_START } from "../../algorithms/calendar-window/calendar.ts";
+import { type CalendarPeriod, DAYS_MAX } from "../../algorithms/calendar-window/calendar.ts";
 import { parseCalendarRule } from "../../algorithms/calendar-window/definition.ts";
 import { previousTotalOf } from "../../algorithms/calendar-window/window-state.ts";
 import { derivedName } from "../../algorithms/limit-id.ts";
 import { createState, formatInstant } from "../../algorithms/state/state.ts";
-import { startOfCount } from "../../algorithms/window-count.ts";
 import { omitUndefined } from "../../decisions/optional-fields.ts";
 import type { KeyRequest, KeyUsage, Limiter } from "../../limiter.ts";
 import { inOrderOf } from "../../policy/limit-set.ts";
@@ -21,12 +18,14 @@ import { createParts } from "../requests/parts.ts";
 import { type CounterReading, readCounters, readKey } from "./read-key.ts";
 import { toKeyUsage } from "./usage.ts";
 
+const SHORTEST_MONTH_MS = 28 * 86_400_000;
+
 /** The period before the present one of a calendar window. */
 export interface PreviousTotal {
   readonly name: string;
   readonly unit?: string;
   readonly per: CalendarPeriod;
-  /** Absent if the key's count shows that the total was not kept. */
+  /** Absent if the key has several counts of this period, and it is unclear which is right. */
   readonly used?: number;
   readonly periodStart: string;
   readonly periodEnd: string;
@@ -34,28 +33,39 @@ export interface PreviousTotal {
 
 /**
  * Like `usage` for one key, for the service. It adds the previous totals of the key's present and former limits, also
- * if the key is unlimited.
+ * if the key is unlimited. `inherited` names the limits that it has from its plan or policy.
  * @throws TidegateError as `usage`.
  */
 export async function readUsageWithPrevious(
   limiter: Limiter,
   request: KeyRequest,
-): Promise<{ usage: KeyUsage; previous: PreviousTotal[] }> {
+): Promise<{ usage: KeyUsage; previous: PreviousTotal[]; inherited: string[] }> {
   const context = contextOf(limiter);
   const requested = createParts(context, request, { withFixed: true });
   const reading = await context.calls.track(readKey(requested));
-  const usage = toKeyUsage(reading);
-
-  // A former plan may have counted in another unit.
   const { list, counters } = reading;
-  const others = await context.calls.track(readCounters(list.listOtherUnits(list.firstRequest)));
+  const { entry, target } = list.firstRequest;
+  const set = target.limits.withoutGrants ?? target.limits;
 
-  const present = inOrderOf(list.firstRequest.target.limits, counters.flatMap(listTotals));
-  const former = [
-    ...[...counters, ...others].flatMap((counter) => listFormerTotals(usage.policy, counter)),
-    ...others.flatMap(listTotals).filter(({ used }) => used),
-  ];
-  return { usage, previous: combine(present, former) };
+  // A former plan may have counted in another unit. A reading of that unit may only repeat an old copy.
+  const others = await context.calls.track(readCounters(list.listOtherUnits(list.firstRequest)));
+  const copies = [...counters, ...others].flatMap((counter) =>
+    listFormerTotals(entry.name, counter),
+  );
+  const isRepeated = (total: PreviousTotal) =>
+    copies.some((copy) => isAlike(copy, total) && copy.used === total.used);
+  const ofOtherUnits = others
+    .flatMap(listTotals)
+    .filter((total) => total.used && !isRepeated(total));
+
+  const present = inOrderOf(set, counters.flatMap(listTotals));
+  const former = [...ofOtherUnits, ...copies].filter((total) =>
+    isDue(total, present, context.clock.now()),
+  );
+
+  const source = entry.plans.get(set.plan ?? "")?.assigned ?? entry.limits;
+  const inherited = set.names.filter((_, index) => source.limits.includes(set.limits[index]!));
+  return { usage: toKeyUsage(reading), previous: combine(present, former), inherited };
 }
 
 function listTotals({ policy, limits }: CounterReading): PreviousTotal[] {
@@ -67,55 +77,55 @@ function listTotals({ policy, limits }: CounterReading): PreviousTotal[] {
   });
 }
 
-/** A former limit without `keepPrevious` has no `used`. */
 function listFormerTotals(policyName: string, counter: CounterReading): PreviousTotal[] {
-  const { policy, formerWindows = [] } = counter;
-  const { unit } = policy;
-  return formerWindows.map(({ id, rule, numbers, at }) => {
+  const { unit } = counter.policy;
+  return (counter.formerWindows ?? []).map(({ id, rule, numbers, at }) => {
     const limit = parseCalendarRule(rule);
     const state = createState(Float64Array.from(numbers), at);
     advanceCalendarWindow(limit, state);
 
-    return omitUndefined<PreviousTotal>({
-      name: id.includes("/") ? derivedName(policyName, `${unit ?? ""}${id}`, 2) : id,
-      unit,
-      used: limit.keepsPrevious ? previousTotalOf(state) : undefined,
-      ...findPeriodBefore(limit, startOfCount(state)),
-    });
+    const name = id.includes("/") ? derivedName(policyName, `${unit ?? ""}${id}`, 2) : id;
+    const used = previousTotalOf(state);
+    return omitUndefined<PreviousTotal>({ name, unit, used, ...findPeriodBefore(limit, at) });
   });
 }
 
-function findPeriodBefore({ calendar, period }: CalendarWindowLimit, startUs: number) {
-  const previousStartUs = calendar.boundariesAround(startUs)[PREVIOUS_START]!;
-  return {
-    per: period,
-    periodStart: formatInstant(previousStartUs),
-    periodEnd: formatInstant(startUs),
-  };
+/** Last year's total is there all year, but belongs only on the bill for the month in which that year has ended. */
+function isDue({ per, periodEnd }: PreviousTotal, present: PreviousTotal[], nowUs: number) {
+  const [longest] = present.toSorted((a, b) => DAYS_MAX[b.per] - DAYS_MAX[a.per]);
+  if (DAYS_MAX[per] <= DAYS_MAX[longest?.per ?? "month"]) return true;
+
+  // Without a present period, the total stays for the shortest month, so that no two monthly bills have it.
+  if (longest === undefined) return nowUs / 1_000 - Date.parse(periodEnd) < SHORTEST_MONTH_MS;
+  return periodEnd > longest.periodStart && periodEnd <= longest.periodEnd;
 }
 
-/** Returns one total for each present limit, and one for each unit and period that only a former limit has. */
-function combine(present: PreviousTotal[], former: PreviousTotal[]): PreviousTotal[] {
-  const added: PreviousTotal[] = [];
-  // A renamed limit leaves a copy of its count under the old name. The largest total is the latest copy.
-  for (const total of former.toSorted((a, b) => (b.used ?? 0) - (a.used ?? 0))) {
-    const isNew = ![...present, ...added].some((other) => isAlike(total, other));
-    const isLatest = present.every(({ periodEnd }) => periodEnd < total.periodEnd);
-    if (isNew && (total.used || (total.used === 0 && isLatest))) added.push(total);
-  }
+function findPeriodBefore({ calendar, period }: CalendarWindowLimit, nowUs: number) {
+  const [start, end] = calendar.boundariesAround(nowUs);
+  return { per: period, periodStart: formatInstant(start!), periodEnd: formatInstant(end!) };
+}
 
-  const kept = present.flatMap((total) => {
+/**
+ * Returns the present totals, and one for each unit and period in which only former limits have counted.
+ * @param former newest first. A renamed limit leaves a copy of its count, which misses later checks and refunds.
+ */
+function combine(present: PreviousTotal[], former: PreviousTotal[]): PreviousTotal[] {
+  const all = [...present, ...former];
+  const added = former.filter((total) => total === all.find((other) => isAlike(total, other)));
+
+  return [...present, ...added].flatMap((total) => {
     if (total.used !== 0) return total;
 
-    // The key was under a former limit when this period ended, so this limit has not counted it.
-    if (added.some(({ periodEnd }) => periodEnd >= total.periodEnd)) return [];
+    // Either all units were refunded, or this limit has not continued the older count.
+    const { used: _, ...unknown } = total;
+    if (former.some((other) => other.used && isAlike(total, other))) return unknown;
 
-    const versions = former.filter((other) => isAlike(total, other));
-    const isConfirmed = versions.length === 0 || versions.some(({ used }) => used === 0);
-    const { used: _, ...withoutTotal } = total;
-    return isConfirmed ? total : withoutTotal;
+    // If the key was under a former limit when this period ended, this limit has not counted it.
+    const isReplaced = added.some(
+      ({ used, unit, periodEnd }) => used && unit === total.unit && periodEnd >= total.periodEnd,
+    );
+    return isReplaced || added.includes(total) ? [] : total;
   });
-  return [...kept, ...added];
 }
 
 function isAlike(a: PreviousTotal, b: PreviousTotal): boolean {

@@ -132,7 +132,7 @@ export class MemoryCommands {
     const unconverted = sameRules(storedLimits, policy.limits) ? [] : countsOf(storedLimits, state);
 
     const windows = [...unconverted, ...metadataOf(state).inactive]
-      .filter((count) => count.limit.algorithm === "calendar-window" && endOf(count) > now)
+      .filter((count) => count.limit.keepsPrevious && endOf(count) > now)
       .map(({ limit, numbers }) => {
         return { id: storedIdOf(limit), rule: limit.rule, numbers: [...numbers], at: now };
       });

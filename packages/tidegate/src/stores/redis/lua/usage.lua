@@ -4,7 +4,7 @@
 --   | number of former windows | each former window
 --
 -- A hold is the start of a period, and the units of that period that open reservations hold. A former window is the
--- count of a calendar window that the key had earlier: "!<id> <rule>", and the numbers of its state.
+-- count of an earlier limit with `keepPrevious`: "!<id> <rule>", and the numbers of its state.
 
 local Answers = require('answers')
 local Call = require('call')
@@ -43,7 +43,7 @@ local function pushFormerWindows(key)
   Reply.push(0)
   local numberAt = Reply.length
   for _, count in ipairs(counts) do
-    if count.limit.kind == 'calendar-window' and Counts.endOf(count) > Call.now then
+    if count.limit.keepsPrevious and Counts.endOf(count) > Call.now then
       Reply.addOneAt(numberAt)
       Reply.push('!' .. count.limit.id .. ' ' .. count.limit.rule)
       for _, number in ipairs(count.state) do
