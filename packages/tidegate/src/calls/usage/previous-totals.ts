@@ -49,9 +49,8 @@ export async function readUsageWithPrevious(
 
   // A former plan may have counted in another unit. A reading of that unit may only repeat an old copy.
   const others = await context.calls.track(readCounters(list.listOtherUnits(list.firstRequest)));
-  const copies = [...counters, ...others].flatMap((counter) =>
-    listFormerTotals(entry.name, counter),
-  );
+  const all = [...counters, ...others];
+  const copies = all.flatMap((counter) => listFormerTotals(entry.name, counter));
   const isRepeated = (total: PreviousTotal) =>
     copies.some((copy) => isAlike(copy, total) && copy.used === total.used);
   const ofOtherUnits = others
@@ -59,9 +58,7 @@ export async function readUsageWithPrevious(
     .filter((total) => total.used && !isRepeated(total));
 
   const present = inOrderOf(set, counters.flatMap(listTotals));
-  const former = [...ofOtherUnits, ...copies].filter((total) =>
-    isDue(total, present, context.clock.now()),
-  );
+  const former = [...ofOtherUnits, ...copies].filter((total) => isDue(total, present, all[0]!.at));
 
   const source = entry.plans.get(set.plan ?? "")?.assigned ?? entry.limits;
   const inherited = set.names.filter((_, index) => source.limits.includes(set.limits[index]!));
@@ -78,8 +75,9 @@ function listTotals({ policy, limits }: CounterReading): PreviousTotal[] {
 }
 
 function listFormerTotals(policyName: string, counter: CounterReading): PreviousTotal[] {
-  const { unit } = counter.policy;
-  return (counter.formerWindows ?? []).map(({ id, rule, numbers, at }) => {
+  const { policy, formerWindows = [], at } = counter;
+  const { unit } = policy;
+  return formerWindows.map(({ id, rule, numbers }) => {
     const limit = parseCalendarRule(rule);
     const state = createState(Float64Array.from(numbers), at);
     advanceCalendarWindow(limit, state);

@@ -16,6 +16,8 @@ export interface CounterReading extends PartUsage {
   readonly name: string;
   readonly policy: CallPart["policy"];
   readonly isBlocked: boolean;
+  /** When it was read, in microseconds of the store's clock. */
+  readonly at: number;
 }
 
 export interface KeyReading {
@@ -127,10 +129,13 @@ export function readCounters(parts: readonly CallPart[]): Promise<CounterReading
 }
 
 async function readCounter({ store, policy, key }: CallPart): Promise<CounterReading> {
-  const { usage, decision } = await store.run({ kind: "usage", part: { policy, key, cost: 0 } });
+  const { usage, decision, at } = await store.run({
+    kind: "usage",
+    part: { policy, key, cost: 0 },
+  });
 
   // Only a block denies a cost of 0.
-  return { ...usage!, name: policy.name, policy, isBlocked: !decision.allowed };
+  return { ...usage!, name: policy.name, policy, isBlocked: !decision.allowed, at };
 }
 
 function isInUse({ limits }: CounterReading): boolean {

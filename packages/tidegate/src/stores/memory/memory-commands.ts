@@ -133,9 +133,11 @@ export class MemoryCommands {
 
     const windows = [...unconverted, ...metadataOf(state).inactive]
       .filter((count) => count.limit.keepsPrevious && endOf(count) > now)
-      .map(({ limit, numbers }) => {
-        return { id: storedIdOf(limit), rule: limit.rule, numbers: [...numbers], at: now };
-      });
+      .map(({ limit, numbers }) => ({
+        id: storedIdOf(limit),
+        rule: limit.rule,
+        numbers: [...numbers],
+      }));
     return windows.length > 0 ? windows : undefined;
   }
 }

@@ -158,7 +158,7 @@ function readFormerWindows(reply: NumberReader): FormerWindow[] | undefined {
   const windows = Array.from({ length: next(reply) }, () => {
     const [id, rule] = String(next(reply)).slice(1).split(" ");
     const numbers = Array.from({ length: CALENDAR_WIDTH }, () => next(reply));
-    return { id: id!, rule: rule!, numbers, at: nowOf(reply) };
+    return { id: id!, rule: rule!, numbers };
   });
   return windows.length > 0 ? windows : undefined;
 }
