@@ -6,6 +6,7 @@ import { type Change, type PolicyDefinition, policyAfterChange } from "tidegate-
 import type { Control } from "./control.ts";
 
 type KeptWindow = NonNullable<Change["newlyKept"]>[number];
+type KeptSince = KeptWindow & { readonly at: string };
 
 /** Returns the calendar windows of a policy and its plans that have got `keepPrevious`. */
 export function listNewlyKept(
@@ -22,10 +23,10 @@ export function listNewlyKept(
 }
 
 /** Returns the calendar windows of a policy and its plans that the log shows to have got `keepPrevious`, and when. */
-export function listKeptSince({ changes, policies }: Control, name: string) {
+export function listKeptSince({ changes, policies }: Control, name: string): KeptSince[] {
   const inFile = (policies.inFile(name, undefined) ?? undefined) as PolicyDefinition | undefined;
   const define = (value: Change["before"]) => policyAfterChange(value as Change["after"], inFile);
-  const starts: (KeptWindow & { at: string })[] = [];
+  const starts: KeptSince[] = [];
   for (const { kind, at, before, after, newlyKept, policy: changed } of changes.log.changes) {
     if (changed !== name) continue;
     const windows = kind === "policy" ? listNewlyKept(define(before), define(after)) : newlyKept;

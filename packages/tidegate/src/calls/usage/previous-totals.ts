@@ -5,7 +5,12 @@ import {
   advanceCalendarWindow,
   type CalendarWindowLimit,
 } from "../../algorithms/calendar-window/arithmetic.ts";
-import { type CalendarPeriod, DAYS_MAX } from "../../algorithms/calendar-window/calendar.ts";
+import {
+  type CalendarPeriod,
+  DAYS_MAX,
+  PREVIOUS_START,
+  WINDOW_START,
+} from "../../algorithms/calendar-window/calendar.ts";
 import { parseCalendarRule } from "../../algorithms/calendar-window/definition.ts";
 import { previousTotalOf } from "../../algorithms/calendar-window/window-state.ts";
 import { derivedName } from "../../algorithms/limit-id.ts";
@@ -99,8 +104,12 @@ function isDue({ per, periodEnd }: PreviousTotal, present: PreviousTotal[], nowU
 }
 
 function findPeriodBefore({ calendar, period }: CalendarWindowLimit, nowUs: number) {
-  const [start, end] = calendar.boundariesAround(nowUs);
-  return { per: period, periodStart: formatInstant(start!), periodEnd: formatInstant(end!) };
+  const boundaries = calendar.boundariesAround(nowUs);
+  return {
+    per: period,
+    periodStart: formatInstant(boundaries[PREVIOUS_START]!),
+    periodEnd: formatInstant(boundaries[WINDOW_START]!),
+  };
 }
 
 /**
