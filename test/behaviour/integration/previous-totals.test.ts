@@ -100,6 +100,24 @@ inEveryWorld("previous totals", (world) => {
     },
   );
 
+  test.for(["quota", "renamed"])(
+    "a total keeps its dates if the limit %s moves the billing day",
+    async (name) => {
+      const limiter = world.open({ api: { limits: [quota({ startsOn: 25 })] } });
+      await passPeriod(world, limiter);
+      await limiter.check({ ...key, cost: 700 });
+      const period = await passPeriod(world, limiter);
+
+      limiter.setPolicy("api", { limits: [quota({ name })] });
+      await passPeriod(world, limiter);
+      const totals = await totalsOf(limiter);
+      assert.deepEqual(
+        totals.filter(({ used }) => used !== 0),
+        [{ name: "quota", per: "month", used: 700, ...period }],
+      );
+    },
+  );
+
   test("a former limit adds no 0", async () => {
     const { limiter } = await spendPeriod(world, quota());
     limiter.setPolicy("api", { limits: [yearly] });

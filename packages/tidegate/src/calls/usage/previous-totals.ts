@@ -118,14 +118,17 @@ function findPeriodBefore({ calendar, period }: CalendarWindowLimit, nowUs: numb
  */
 function combine(present: PreviousTotal[], former: PreviousTotal[]): PreviousTotal[] {
   const all = [...present, ...former];
-  const added = former.filter((total) => total === all.find((other) => isAlike(total, other)));
+  // After a move of the billing day, a total may have other dates than its copy. But a 0 with other dates is no copy.
+  const covers = (other: PreviousTotal, total: PreviousTotal) =>
+    isAlike(other, total) && (other.used !== 0 || other.periodEnd === total.periodEnd);
+  const added = former.filter((total) => total === all.find((other) => covers(other, total)));
 
   return [...present, ...added].flatMap((total) => {
     if (total.used !== 0) return total;
 
     // Either all units were refunded, or this limit has not continued the older count.
     const { used: _, ...unknown } = total;
-    if (former.some((other) => other.used && isAlike(total, other))) return unknown;
+    if (former.some((other) => other.used && covers(total, other))) return unknown;
 
     // If the key was under a former limit when this period ended, this limit has not counted it.
     const isReplaced = added.some(
