@@ -1,4 +1,4 @@
-// Finds out from the log of changes since when the totals of a plan are kept. Without `keepPrevious`, a count expires at
+// Reads from the log of changes since when the totals of a plan are kept. Without `keepPrevious`, a count expires at
 // the end of its period. So if that option came later, a total of 0 may stand for a count that is gone.
 
 import type { Limit } from "tidegate";
