@@ -154,7 +154,92 @@ test("--previous fails if no limit keeps that total", async (t) => {
   const { service } = await startInJanuary(t, { limits: [month(100, { keepPrevious: false })] });
   const outcome = await runUsage(service, "api --previous", "ada");
   assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });
-  assert.match(outcome.stderr, /"ada" keeps the total .* keepPrevious: true/);
+  assert.match(outcome.stderr, /"ada" is unknown: none of its limits .* keepPrevious: true/);
+});
+
+test("--previous has the last month of a key that has moved to a yearly plan", async (t) => {
+  const yearly = [month(12_000, { per: "year" })];
+  const node = await startInJanuary(t, { ...api, plans: { ...api.plans, yearly } });
+  await node.check("ada", 700);
+  node.clock.advanceMs(12 * DAY_MS);
+  await node.override({ key: "ada", plan: "yearly" });
+  await node.check("ada", 5);
+
+  const { stdout } = await runUsage(node.service, "api --previous", "ada");
+  assert.equal(stdout, `${HEADER}\nada,yearly,month,,700,,,${JANUARY}\n`);
+});
+
+const lossy = { limits: [month(100, { keepPrevious: false })] };
+const keeping = { limits: [month(100)] };
+
+test.for(["a reload", "a change at run time"])(
+  "--previous fails for a 0 if %s has set keepPrevious too late",
+  async (way, t) => {
+    const node = await startNode(t, { policies: { api: lossy } });
+    if (way === "a reload") {
+      const configuration = await createConfiguration({ policies: { api: keeping } });
+      await node.service.reload({ configuration });
+    } else {
+      await node.call("PUT", "/policies/api", { definition: keeping });
+    }
+
+    await eventually(async () => {
+      const outcome = await runUsage(node.service, "api --previous", "ada\nbob");
+      assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });
+      assert.match(
+        outcome.stderr,
+        /^The total of "ada" is unknown: keepPrevious was only set at 2/,
+      );
+      assert.match(outcome.stderr, /unknown for 2 of 2 keys/);
+    });
+  },
+);
+
+test("--previous trusts a 0 once keepPrevious was set before the period", async (t) => {
+  // The log of changes has the real time.
+  const clock = manualClock(Date.now());
+  const node = await startNode(t, { policies: { api: lossy } }, { clock });
+  await node.call("PUT", "/policies/api", { definition: keeping });
+  assert.equal((await runUsage(node.service, "api --previous", "ada")).code, 2);
+
+  clock.advanceMs(63 * DAY_MS);
+  assert.match((await runUsage(node.service, "api --previous", "ada")).stdout, /^ada,,month,,0,/m);
+});
+
+test("--previous trusts the 0 of a key's own limit if the policy gets keepPrevious", async (t) => {
+  const node = await startNode(t, { policies: { api: lossy } });
+  await node.override({ key: "ada", limits: [month(7)] });
+  await node.override({
+    key: "bob",
+    limits: [tokenBucket({ name: "burst", capacity: 9, refill: "1/d" })],
+  });
+  await node.call("PUT", "/policies/api", { definition: keeping });
+  await node.call("POST", "/policies/api/grants", { key: "eve", units: 5 });
+
+  assert.match((await runUsage(node.service, "api --previous", "ada")).stdout, /^ada,,month,,0,/m);
+  assert.match(
+    (await runUsage(node.service, "api --previous", "ada\nbob\neve")).stderr,
+    /"bob".*\n.*2 of 3 keys/,
+  );
+});
+
+test("--previous has a 0 for a key that signs up on a free plan and upgrades", async (t) => {
+  const policy = { ...keeping, plans: { free: lossy.limits, pro: keeping.limits } };
+  const node = await startNode(t, { policies: { api: policy } });
+  const { revision } = await node.override({ key: "ada", plan: "free" });
+  await node.check("ada");
+  await node.override({ key: "ada", plan: "pro", revision });
+  assert.match((await runUsage(node.service, "api --previous")).stdout, /^ada,pro,month,,0,/m);
+});
+
+test("--previous names every key with an unknown total, so that the others can be exported", async (t) => {
+  const node = await startInJanuary(t, { ...api, ...lossy });
+  await node.check("ada", 700);
+  node.clock.advanceMs(12 * DAY_MS);
+
+  const outcome = await runUsage(node.service, "api --previous", "ada\nbob\neve");
+  assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });
+  assert.deepEqual(outcome.stderr.match(/(?<=^The total of ")\w+/gm), ["bob", "eve"]);
 });
 
 test("a file has a key on each line, or a column of keys", async (t) => {

@@ -14,7 +14,10 @@ import { hasChoice } from "../requests/target.ts";
 export interface CounterReading extends PartUsage {
   /** The policy with the unit, such as "chat/tokens". */
   readonly name: string;
+  readonly policy: CallPart["policy"];
   readonly isBlocked: boolean;
+  /** When it was read, in microseconds of the store's clock. */
+  readonly at: number;
 }
 
 export interface KeyReading {
@@ -121,15 +124,18 @@ function withFields(
   }
 }
 
-function readCounters(parts: readonly CallPart[]): Promise<CounterReading[]> {
+export function readCounters(parts: readonly CallPart[]): Promise<CounterReading[]> {
   return Promise.all(parts.map(readCounter));
 }
 
 async function readCounter({ store, policy, key }: CallPart): Promise<CounterReading> {
-  const { usage, decision } = await store.run({ kind: "usage", part: { policy, key, cost: 0 } });
+  const { usage, decision, at } = await store.run({
+    kind: "usage",
+    part: { policy, key, cost: 0 },
+  });
 
   // Only a block denies a cost of 0.
-  return { ...usage!, name: policy.name, isBlocked: !decision.allowed };
+  return { ...usage!, name: policy.name, policy, isBlocked: !decision.allowed, at };
 }
 
 function isInUse({ limits }: CounterReading): boolean {
