@@ -324,6 +324,28 @@ function testDynamodb(): void {
     await client.listTables({});
   });
 
+  test("after a silent failover, one call clears the idle sockets of the application's client", async (context) => {
+    const toOldPrimary = await startProxy(context, server);
+    const { proxy, url } = await startProxy(context, server);
+    proxy.leadTo(toOldPrimary.proxy.port);
+    const client = connect(context, url);
+    const node = open(context, "dynamodb", { client });
+    await node.ready();
+    await Promise.all(Array.from({ length: 50 }, () => client.listTables({})));
+
+    await toOldPrimary.proxy.turn({ kind: "drop", percent: 100 });
+    proxy.leadTo(server.port);
+    const inFlight = new AbortController();
+    const ownCall = client.listTables({}, { abortSignal: inFlight.signal });
+    assert.equal(await node.take("k"), "fail-open");
+
+    // Only the application's own call keeps its socket. The SDK would repeat it if that had been closed.
+    await eventually(() => assert.equal(toOldPrimary.proxy.connections, 1));
+    inFlight.abort();
+    await assert.rejects(ownCall, { name: "AbortError" });
+    await node.ready();
+  });
+
   test("the store turns on the time to live of its own table, and only asks for that of another", async (context) => {
     const front = await startDynamodbFront(server.url, context);
     await open(context, "dynamodb", { url: front.url, table: "created" }).ready();

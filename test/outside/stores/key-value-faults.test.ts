@@ -9,6 +9,7 @@ import { toDatabaseKey } from "../../../packages/tidegate/src/stores/key-value/s
 import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/network.ts";
 import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
 import { type Causes, faultSuite } from "../../behaviour/store-faults/suite.ts";
+import { WRITERS_RACE } from "../../behaviour/store-faults/within-limit.ts";
 import { startDynamodbFront } from "./key-value-dynamodb-front.ts";
 import {
   createProject,
@@ -66,8 +67,10 @@ const COMMON_CAUSES = {
       await new Promise<void>((resolve) => systemTimer.after(50, resolve));
     },
   paused: "**a write fails**",
-  // As for keyValueStore, the database is near. The page names the gap with a distant one.
-  withinLimit: ({ bypass }) => bypass(),
+  async withinLimit(site) {
+    await NETWORK_CAUSES.withinLimit(site);
+    return WRITERS_RACE;
+  },
   locked: "see keyValueStore",
   stuck: "no locks",
   emptied: NO_WARNING,

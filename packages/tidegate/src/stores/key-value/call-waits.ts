@@ -71,6 +71,11 @@ export class CallWaits {
     return !contention.hasLastedSince(timeoutAt) || clock.steady() > this.#deadlineOf(waiting);
   }
 
+  /** Returns how long a call may still let other processes go first: until half of its wait is over. */
+  spareUs(waiting: WaitingCall): number {
+    return (this.#startOf(waiting) + this.#deadlineOf(waiting)) / 2 - this.#sources.clock.steady();
+  }
+
   #deadlineOf(waiting: WaitingCall): number {
     return this.#startOf(waiting) + 1_000 * (waiting.maxQueueMs ?? MAX_QUEUE_MS);
   }

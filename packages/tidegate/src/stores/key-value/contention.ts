@@ -85,6 +85,12 @@ export class Contention {
     this.recordWait(startedAt);
   }
 
+  /** Lets other processes go first. The store counts as contended meanwhile, so that the callers keep waiting. */
+  giveWay(waitUs: number, startedAt: number): Promise<void> {
+    this.recordWait(startedAt - waitUs);
+    return new Promise((resolve) => systemTimer.after(Math.ceil(waitUs / 1_000), resolve));
+  }
+
   /**
    * Waits after a refused write, so that the writers spread out: for a random time, up to that of the attempt. A pause
    * that grew with each conflict would only favour the process that has just won.

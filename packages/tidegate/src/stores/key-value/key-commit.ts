@@ -4,7 +4,8 @@
 //        ▲                                           │
 //        └──────── another process wrote first ──────┘
 //
-// A guess may replace the first read. Calls that arrive during a read join the batch.
+// A guess may replace the first read. Calls that arrive during a read join the batch. A process that keeps losing
+// makes the others wait; see key-gates.ts.
 
 import { copyAsNotRun, isUnavailable, OVERLOADED, wasNotRun } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
@@ -23,6 +24,7 @@ import type { Entry } from "./database.ts";
 import type { DatabaseClient } from "./database-client.ts";
 import type { EntryGuesses } from "./entry-guesses.ts";
 import type { KeyClocks } from "./key-clocks.ts";
+import { type Gate, type KeyGates, measureClosedUs } from "./key-gates.ts";
 import type { KeyQueue } from "./key-queue.ts";
 import { MovedRecords } from "./moved-records.ts";
 import { KEPT_RECORD_BYTES, type OwnRecords, omitOwnDenials } from "./own-records.ts";
@@ -36,6 +38,7 @@ export interface CommitContext {
   readonly clock: SteadyClock;
   readonly keyClocks: KeyClocks;
   readonly guesses: EntryGuesses;
+  readonly gates: KeyGates;
   readonly stamps: WriteStamps;
   readonly ownRecords: OwnRecords;
   readonly contention: Contention;
@@ -55,6 +58,9 @@ interface Write {
   readonly value: string;
   readonly ttlSeconds: number;
   readonly stamp: string;
+  /** The key's time at this write, and at the previous one. */
+  readonly at: number;
+  readonly previousAt: number;
   /** The records that it drops. See own-records.ts. */
   readonly ended: readonly RowChange[];
 }
@@ -117,10 +123,10 @@ export class KeyCommit {
 
   /** Returns undefined unless a write has confirmed the guess. */
   async #commitOnGuess(): Promise<readonly RowResult[] | undefined> {
-    const { guesses, database, clock } = this.#context;
+    const { guesses, gates, database, clock } = this.#context;
     // A write cannot be repeated, so a connection that may be dead gets a read first.
     const guess = database.connecting === undefined ? guesses.guess(this.#queue.key) : undefined;
-    if (guess === undefined) return undefined;
+    if (guess === undefined || gates.isDue(this.#queue.key)) return undefined;
 
     const startedAt = clock.steady();
     const { results, write } = await this.#plan(guess.entry);
@@ -134,14 +140,13 @@ export class KeyCommit {
   }
 
   async #commitOnRead(): Promise<readonly RowResult[]> {
-    const { database, guesses, contention, clock } = this.#context;
+    const { gates, contention, clock } = this.#context;
     const { key } = this.#queue;
 
     while (true) {
       const startedAt = clock.steady();
       const beforeRead = new Set(this.#batch);
-      const entry = await this.#step(database.get(key));
-      guesses.recordRead(key, entry);
+      const { entry, gate } = await this.#read();
 
       const refused = this.#refused;
       this.#refused = undefined;
@@ -165,10 +170,44 @@ export class KeyCommit {
         if (this.#batch.some(mayMissChange)) continue;
         return results;
       }
-      if (await this.#write({ results, write }, entry, startedAt)) return results;
+
+      if (gate !== undefined && gate.losses === undefined) {
+        if (await this.#waitFor(gate, write.at, startedAt)) continue;
+        gates.recordPass(key);
+      }
+
+      const [isWritten] = await Promise.all([
+        this.#write({ results, write }, entry, startedAt),
+        gate && gates.closeIfStarving(gate, write.previousAt),
+      ]);
+      if (isWritten) return results;
 
       await contention.pause(startedAt);
+      gates.recordLoss(key, startedAt);
     }
+  }
+
+  /** Reads the key's entry, and at the same time its gate if that is due. */
+  async #read(): Promise<{ entry: Entry | undefined; gate: Gate | undefined }> {
+    const { database, gates, guesses } = this.#context;
+    const { key } = this.#queue;
+
+    const [entry, gate] = await this.#step(
+      Promise.all([database.get(key), gates.isDue(key) ? gates.read(key) : undefined]),
+    );
+    guesses.recordRead(key, entry);
+    return { entry, gate };
+  }
+
+  /** Waits while a gate is closed, if all calls can spare the time. Returns whether it has waited. */
+  async #waitFor(gate: Gate, now: number, startedAt: number): Promise<boolean> {
+    const { waits, contention } = this.#context;
+    const spareUs = this.#batch.map((waiting) => waits.spareUs(waiting));
+    const waitUs = Math.min(measureClosedUs(gate, now), ...spareUs);
+    if (waitUs <= 0) return false;
+
+    await contention.giveWay(waitUs, startedAt);
+    return true;
   }
 
   /** Returns false if the database has refused the write. */
@@ -177,9 +216,9 @@ export class KeyCommit {
     expected: Entry | undefined,
     startedAt: number,
   ): Promise<boolean> {
-    const { database, guesses, contention } = this.#context;
+    const { database, guesses, gates, contention } = this.#context;
     const { key } = this.#queue;
-    const { value, ttlSeconds } = plan.write;
+    const { value, ttlSeconds, at, previousAt } = plan.write;
 
     this.#unconfirmed = [...this.#batch];
     const written = await this.#step(database.compareAndSet(key, { expected, value, ttlSeconds }));
@@ -190,6 +229,7 @@ export class KeyCommit {
 
     this.#context.ownRecords.remember(plan.write.ended);
     contention.recordWrite();
+    gates.recordWrite(key, { startedAt, gapUs: at - previousAt });
     guesses.recordWrite(key, written, startedAt);
     return true;
   }
@@ -277,7 +317,10 @@ export class KeyCommit {
     const { stamp, stamps } = this.#context.stamps.add(stored.stamps);
     const revision = Math.max(stored.revision + 1, now);
     const next = { rows, movedUntil, at: now, revision, stamps };
-    return { results, write: { ...encodeValue(next), stamp, ended } };
+    return {
+      results,
+      write: { ...encodeValue(next), stamp, ended, at: now, previousAt: stored.at },
+    };
   }
 
   /** Returns the rows of the next value. Expired rows and copied records are left out. */

@@ -7,6 +7,17 @@ import { asRecord } from "../../../platform/untyped.ts";
 export interface DriverClient {
   send(command: DriverCommand, options: object): Promise<unknown>;
   destroy(): void;
+  /** The SDK calls this method internal, and another handler than Node's has no agents. So any part may be missing. */
+  readonly config?: {
+    readonly requestHandler?: {
+      httpHandlerConfigs?(): { httpAgent?: Agent; httpsAgent?: Agent } | undefined;
+    };
+  };
+}
+
+/** The part of an Agent of node:http that we use. */
+interface Agent {
+  readonly freeSockets?: Record<string, readonly { destroy(): void }[] | undefined>;
 }
 
 type Handler = (request: unknown) => Promise<unknown>;
@@ -36,7 +47,7 @@ export class DynamodbClient {
   readonly #source: DriverClient | (() => DriverClient);
   readonly #commands: Commands;
   #ownClient: DriverClient | undefined;
-  /** How often the sockets of that client were dropped. */
+  /** How often the sockets of the client were dropped. */
   #drops = 0;
 
   /** @param source the application's client, or a function that creates one for the store. */
@@ -70,12 +81,13 @@ export class DynamodbClient {
   }
 
   /**
-   * After a failover, up to 50 idle sockets lead nowhere, and each would fail a call. The client stays usable, and
-   * repeats the commands that were in flight.
+   * After a failover, up to 50 idle sockets lead nowhere, and each would fail a call. The store's own client stays
+   * usable, and repeats the commands that were in flight. Those of the application must go on.
    */
   #dropSockets(): void {
     this.#drops += 1;
-    this.#ownClient?.destroy();
+    if (this.client === undefined) this.#ownClient?.destroy();
+    else closeIdleSockets(this.client);
   }
 
   #open(): DriverClient {
@@ -83,6 +95,13 @@ export class DynamodbClient {
 
     this.#ownClient ??= this.#source();
     return this.#ownClient;
+  }
+}
+
+function closeIdleSockets({ config }: DriverClient): void {
+  const { httpAgent, httpsAgent } = config?.requestHandler?.httpHandlerConfigs?.() ?? {};
+  for (const agent of [httpAgent, httpsAgent]) {
+    for (const socket of Object.values(agent?.freeSockets ?? {}).flat()) socket?.destroy();
   }
 }
 
