@@ -152,7 +152,7 @@ export class KeyCommit {
       this.#refused = undefined;
       if (refused !== undefined) {
         if (decodeValue(entry?.value).stamps.includes(refused.write.stamp)) {
-          this.#context.ownRecords.remember(refused.write.ended);
+          this.#recordWritten(refused.write, startedAt);
           return refused.results;
         }
         this.#unconfirmed = [];
@@ -216,9 +216,9 @@ export class KeyCommit {
     expected: Entry | undefined,
     startedAt: number,
   ): Promise<boolean> {
-    const { database, guesses, gates, contention } = this.#context;
+    const { database, guesses, contention } = this.#context;
     const { key } = this.#queue;
-    const { value, ttlSeconds, at, previousAt } = plan.write;
+    const { value, ttlSeconds } = plan.write;
 
     this.#unconfirmed = [...this.#batch];
     const written = await this.#step(database.compareAndSet(key, { expected, value, ttlSeconds }));
@@ -227,11 +227,15 @@ export class KeyCommit {
       return false;
     }
 
-    this.#context.ownRecords.remember(plan.write.ended);
+    this.#recordWritten(plan.write, startedAt);
     contention.recordWrite();
-    gates.recordWrite(key, { startedAt, gapUs: at - previousAt });
     guesses.recordWrite(key, written, startedAt);
     return true;
+  }
+
+  #recordWritten({ ended, at, previousAt }: Write, startedAt: number): void {
+    this.#context.ownRecords.remember(ended);
+    this.#context.gates.recordWrite(this.#queue.key, { startedAt, gapUs: at - previousAt });
   }
 
   /**
