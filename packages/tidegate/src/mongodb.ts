@@ -69,9 +69,17 @@ function chooseClient({ url, client }: MongodbStoreOptions): DriverClient | (() 
   });
 }
 
+/**
+ * The driver keeps its connections to a server that has vanished until a heartbeat is overdue, which takes the sum of
+ * these two. Their defaults are 10 s and 30 s.
+ */
+const FAILOVER_SETTINGS = { heartbeatFrequencyMS: 2_000, connectTimeoutMS: CONNECT_LIMIT_MS };
+
 function prepareClient(url: string): () => DriverClient {
-  // By default, an attempt to reach a server that has vanished blocks the next attempt for 30 s.
-  const settings = /[?&]connectTimeoutMS=/i.test(url) ? {} : { connectTimeoutMS: CONNECT_LIMIT_MS };
+  const isInUrl = (name: string) => new RegExp(`[?&]${name}=`, "i").test(url);
+  const settings = Object.fromEntries(
+    Object.entries(FAILOVER_SETTINGS).filter(([name]) => !isInUrl(name)),
+  );
   const create = () => new MongoClient(url, settings);
 
   try {

@@ -238,6 +238,20 @@ function testMongodb(): void {
     assert.equal(client.listenerCount("serverHeartbeatFailed"), 0);
   });
 
+  test("its own client has a heartbeat every two seconds, unless the URL sets another", async (context) => {
+    const admin = connect(context, server.url).db("admin");
+    const cases = { "": 2_000, "&heartbeatFrequencyMS=7000": 7_000 };
+    for (const [option, maxAwaitTimeMS] of Object.entries(cases)) {
+      const appName = `every${maxAwaitTimeMS}`;
+      await open(context, "mongodb", { url: `${server.url}?appName=${appName}${option}` }).ready();
+
+      await eventually(async () => {
+        const { inprog } = await admin.command({ currentOp: 1, appName });
+        assert.partialDeepStrictEqual(inprog, [{ command: { maxAwaitTimeMS } }]);
+      });
+    }
+  });
+
   test("it does not reopen a client that the application has closed", async (context) => {
     const client = connect(context, server.url);
     const node = open(context, "mongodb", { client });

@@ -67,20 +67,22 @@ export async function startDynamodbFront(dynalite: string, scope: Scope) {
 /**
  * Throttles as a partition does, with each item in a partition of its own. It takes 1,000 write units a second, and a
  * write costs one for each kilobyte. Source: DynamoDB's developer guide, "warm-throughput-scenarios".
+ * A second lasts until its units are used up, so that a busy machine is throttled too.
  */
 export function throttleWrites(onThrottle: () => void): Refuse {
-  const used = new Map<string, number>();
+  const seconds = new Map<string, { endsAt: number; units: number }>();
   return (operation, body) => {
     if (operation !== "PutItem") return undefined;
 
     const { id, payload } = JSON.parse(body).Item;
-    const second = `${id.S} ${Math.floor(performance.now() / 1_000)}`;
-    const units = (used.get(second) ?? 0) + Math.ceil(payload.S.length / 1_024);
+    const second = seconds.get(id.S) ?? { endsAt: performance.now() + 1_000, units: 0 };
+    const units = second.units + Math.ceil(payload.S.length / 1_024);
     if (units <= 1_000) {
-      used.set(second, units);
+      seconds.set(id.S, { ...second, units });
       return undefined;
     }
 
+    if (performance.now() > second.endsAt) seconds.delete(id.S);
     onThrottle();
     return "ThrottlingException";
   };
