@@ -176,9 +176,10 @@ export class KeyCommit {
         gates.recordPass(key);
       }
 
+      const writing = this.#write({ results, write }, entry, startedAt);
       const [isWritten] = await Promise.all([
-        this.#write({ results, write }, entry, startedAt),
-        gate && gates.closeIfStarving(gate, write.previousAt),
+        writing,
+        gate && gates.closeIfStarving(gate, write.previousAt, writing),
       ]);
       if (isWritten) return results;
 
@@ -192,8 +193,9 @@ export class KeyCommit {
     const { database, gates, guesses } = this.#context;
     const { key } = this.#queue;
 
+    const reading = database.get(key);
     const [entry, gate] = await this.#step(
-      Promise.all([database.get(key), gates.isDue(key) ? gates.read(key) : undefined]),
+      Promise.all([reading, gates.isDue(key) ? gates.read(key, reading) : undefined]),
     );
     guesses.recordRead(key, entry);
     return { entry, gate };

@@ -9,6 +9,8 @@
 
 import { setNewest } from "../../platform/collections.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
+import { waitAtMost } from "../../ports/timer.ts";
+import { systemTimer } from "../../runtime/system.ts";
 import type { Entry } from "./database.ts";
 import type { DatabaseClient } from "./database-client.ts";
 import { toDatabaseKey } from "./stored-value.ts";
@@ -24,6 +26,10 @@ const TURN_US = 100_000;
 /** A longer gap between two writes leaves any process the time for its own, so the key needs no gate. */
 const BUSY_GAP_US = 250_000;
 const MAX_KEYS = 10_000;
+/** A gate may be on another shard than its key, and hang or be throttled alone. So it delays a check only this long. */
+const MAX_DELAY_MS = 20;
+/** Some drivers would return a value of only digits as a number. */
+const PREFIX = "until ";
 
 /** A gate as it was read. */
 export interface Gate {
@@ -36,10 +42,10 @@ export interface Gate {
   readonly losses: Losses | undefined;
 }
 
-/** The attempts that a process has lost since its last write. The instants are on the steady clock. */
+/** The attempts that a process has lost since its last write. */
 interface Losses {
+  /** The end of the first, on the steady clock. */
   readonly firstAt: number;
-  readonly lastAt: number;
   /** The duration of the last. */
   readonly attemptUs: number;
 }
@@ -48,6 +54,8 @@ interface Losses {
 interface Turn {
   /** The time that its writes have taken since it passed the gate. */
   readonly usedUs: number;
+  /** The end of its last attempt, on the steady clock. */
+  readonly lastAt: number;
   readonly losses?: Losses;
 }
 
@@ -64,18 +72,20 @@ export class KeyGates {
 
   /** Whether the next attempt on a key must read its gate. */
   isDue(key: string): boolean {
-    const losses = this.#findLosses(key);
-    if (losses !== undefined) return losses.lastAt - losses.firstAt >= STARVING_US;
+    const turn = this.#findTurn(key);
+    if (turn === undefined) return false;
 
-    return (this.#turns.get(key)?.usedUs ?? 0) >= TURN_US;
+    const { usedUs, lastAt, losses } = turn;
+    return losses === undefined ? usedUs >= TURN_US : lastAt - losses.firstAt >= STARVING_US;
   }
 
-  async read(key: string): Promise<Gate> {
-    const losses = this.#findLosses(key);
+  /** Reads the gate of a key, beside the key's own read. If it fails or comes late, the gate counts as open. */
+  async read(key: string, keyRead: Promise<unknown>): Promise<Gate> {
+    const losses = this.#findTurn(key)?.losses;
     const gateKey = toDatabaseKey(`gate:${key}`);
-    // The gate may be on another shard than its key. If that has failed, the gate counts as open.
-    const entry = await this.#database.get(gateKey).catch(() => undefined);
-    return { key: gateKey, entry, closedUntil: Number(entry?.value) || 0, losses };
+    const entry = await finishBeside(this.#database.get(gateKey), keyRead);
+    const closedUntil = Number(entry?.value.slice(PREFIX.length)) || 0;
+    return { key: gateKey, entry, closedUntil, losses };
   }
 
   /**
@@ -83,16 +93,15 @@ export class KeyGates {
    * has closed it.
    * @param writtenAt the key's time at its last write. Unlike the clock of this process, it is ahead of no other's.
    */
-  async closeIfStarving(gate: Gate, writtenAt: number): Promise<void> {
+  async closeIfStarving(gate: Gate, writtenAt: number, keyWrite: Promise<unknown>): Promise<void> {
     const { key, entry, closedUntil, losses } = gate;
     if (losses === undefined) return;
 
     const until = writtenAt + Math.min(CLOSED_ATTEMPTS * losses.attemptUs, MAX_CLOSED_US);
     if (until - closedUntil <= losses.attemptUs / 2) return;
 
-    const change = { expected: entry, value: `${until}`, ttlSeconds: TTL_SECONDS };
-    // The write of the count runs meanwhile, and only its result matters to the callers.
-    await this.#database.compareAndSet(key, change).catch(() => {});
+    const change = { expected: entry, value: PREFIX + until, ttlSeconds: TTL_SECONDS };
+    await finishBeside(this.#database.compareAndSet(key, change), keyWrite);
   }
 
   recordPass(key: string): void {
@@ -102,26 +111,37 @@ export class KeyGates {
   /** A loss also uses up the turn: after its next write, the process reads the gate. */
   recordLoss(key: string, startedAt: number): void {
     const lastAt = this.#clock.steady();
-    const firstAt = this.#findLosses(key)?.firstAt ?? lastAt;
-    const losses = { firstAt, lastAt, attemptUs: lastAt - startedAt };
-    setNewest(this.#turns, key, { usedUs: TURN_US, losses }, MAX_KEYS);
+    const firstAt = this.#findTurn(key)?.losses?.firstAt ?? lastAt;
+    const losses = { firstAt, attemptUs: lastAt - startedAt };
+    setNewest(this.#turns, key, { usedUs: TURN_US, lastAt, losses }, MAX_KEYS);
   }
 
   /** @param gapUs the time since the key's previous write, by any process. */
   recordWrite(key: string, { startedAt, gapUs }: { startedAt: number; gapUs: number }): void {
-    const attemptUs = this.#clock.steady() - startedAt;
-    const { usedUs = 0, losses } = this.#turns.get(key) ?? {};
+    const lastAt = this.#clock.steady();
+    const attemptUs = lastAt - startedAt;
+    const { usedUs = 0, losses } = this.#findTurn(key) ?? {};
 
     const isBusy = gapUs <= BUSY_GAP_US + attemptUs || losses !== undefined;
-    if (isBusy) setNewest(this.#turns, key, { usedUs: usedUs + attemptUs }, MAX_KEYS);
+    if (isBusy) setNewest(this.#turns, key, { usedUs: usedUs + attemptUs, lastAt }, MAX_KEYS);
     else this.#turns.delete(key);
   }
 
-  /** A race can also end without a write, for example when the limit is reached. So old losses do not count. */
-  #findLosses(key: string): Losses | undefined {
-    const losses = this.#turns.get(key)?.losses;
-    return losses && this.#clock.steady() - losses.lastAt < MAX_CLOSED_US ? losses : undefined;
+  /** A race can also end without a write, for example when the limit is reached. So an old turn does not count. */
+  #findTurn(key: string): Turn | undefined {
+    const turn = this.#turns.get(key);
+    return turn && this.#clock.steady() - turn.lastAt < MAX_CLOSED_US ? turn : undefined;
   }
+}
+
+/** Returns the result of a call for a gate, or undefined if it fails or lags behind the call for its key. */
+async function finishBeside<Result>(
+  gateCall: Promise<Result>,
+  keyCall: Promise<unknown>,
+): Promise<Result | undefined> {
+  const result = gateCall.catch(() => undefined);
+  await keyCall;
+  return waitAtMost(MAX_DELAY_MS, systemTimer, result) as Promise<Result | undefined>;
 }
 
 /** Returns how long a gate stays closed. A later end than any process sets is from before the key's time went back. */
