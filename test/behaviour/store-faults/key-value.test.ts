@@ -7,7 +7,6 @@ import { type KeyValueDatabase, keyValueStore } from "tidegate/key-value";
 import { createMapDatabase } from "tidegate-test-support/map-database";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { faultSuite } from "./suite.ts";
-import { WRITERS_RACE } from "./within-limit.ts";
 
 const DRIVER = "the driver's job";
 const NO_WARNING = "**no warning**";
@@ -89,10 +88,7 @@ faultSuite(
     },
     flood() {},
     hotKey() {},
-    withinLimit(site) {
-      site.travel = () => delay(10);
-      return WRITERS_RACE;
-    },
+    withinLimit() {},
     // Before each write, another writer changes the value's stamps, which are its fifth field.
     locked(site) {
       site.adapter.compareAndSet = async (key, change) => {

@@ -8,14 +8,6 @@ import type { Node, Scene } from "./scene.ts";
 const NODES = 16;
 const ROUNDS = 10;
 
-/**
- * The effect of a store whose writers race for a key. There a check waits for about two turns of all nodes, which take
- * hundreds of attempts. A machine may be too busy to make those in five seconds, and that is true overload. So a denial
- * counts as starvation only if the other nodes have had four turns meanwhile.
- */
-export const WRITERS_RACE = Symbol("writers race");
-const STARVING_TURNS = 4;
-
 /** @param delay makes the store so distant that the nodes cannot all have a turn within their timeout. */
 export async function servesWithinLimit(
   scene: Scene,
@@ -24,17 +16,13 @@ export async function servesWithinLimit(
   const limits = [fixedWindow({ limit: NODES * ROUNDS, window: "36500d" })];
   const nodes = Array.from({ length: NODES }, () => scene.open({ limits }));
   await Promise.all(nodes.map((node) => node.ready()));
-  const writersRace = (await delay()) === WRITERS_RACE;
+  await delay();
 
   let counted = 0;
   const checkAll = async (node: Node) => {
     for (let round = 0; round < ROUNDS; round += 1) {
-      const countedBefore = counted;
       const { allowed, source } = await node.check("org");
-      const overtakenBy = counted - countedBefore;
-      if (writersRace && source === "overload" && overtakenBy < STARVING_TURNS * NODES) continue;
-
-      assert.ok(allowed, `${source}, after ${overtakenBy} checks of other nodes`);
+      assert.ok(allowed, source);
       // On a busy machine, a check may time out. It may still be charged.
       if (source !== "fail-open") counted += 1;
     }

@@ -9,7 +9,6 @@ import { toDatabaseKey } from "../../../packages/tidegate/src/stores/key-value/s
 import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/network.ts";
 import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
 import { type Causes, faultSuite } from "../../behaviour/store-faults/suite.ts";
-import { WRITERS_RACE } from "../../behaviour/store-faults/within-limit.ts";
 import { startDynamodbFront } from "./key-value-dynamodb-front.ts";
 import {
   createProject,
@@ -67,10 +66,8 @@ const COMMON_CAUSES = {
       await new Promise<void>((resolve) => systemTimer.after(50, resolve));
     },
   paused: "**a write fails**",
-  async withinLimit(site) {
-    await NETWORK_CAUSES.withinLimit(site);
-    return WRITERS_RACE;
-  },
+  // As for keyValueStore, the database is near. key-gates.slow.test.ts has distant ones, in virtual time.
+  withinLimit: ({ bypass }) => bypass(),
   locked: "see keyValueStore",
   stuck: "no locks",
   emptied: NO_WARNING,
