@@ -11,9 +11,14 @@ import type { Contention } from "./contention.ts";
 import type { DatabaseClient } from "./database-client.ts";
 
 export interface WaitingCall extends QueuedCall {
-  /** How long its caller waits for a busy store, if that is not the default. */
-  readonly maxQueueMs: number | undefined;
+  /** How long its caller waits for a busy store. */
+  readonly maxWaitMs: number;
 }
+
+/** A write may take this much longer than the read before it. */
+const WRITE_FACTOR = 1.5;
+/** On a very distant database, a check still gets its first write. */
+const MAX_MARGIN_US = 100_000;
 
 interface WaitSources {
   readonly clock: SteadyClock;
@@ -37,14 +42,16 @@ export class CallWaits {
    * @param part its first part, which is the same object if the limiter sends the call again.
    */
   begin({ call, resolve, reject }: Omit<QueuedCall, "since">, part: Part | undefined): WaitingCall {
-    const since = this.#sources.clock.steady();
-    if (part === undefined) return { call, since, maxQueueMs: undefined, resolve, reject };
+    const { clock, patienceMs } = this.#sources;
+    const since = clock.steady();
+    const maxWaitMs = Math.max(part?.maxQueueMs ?? MAX_QUEUE_MS, patienceMs(call));
+    if (part === undefined) return { call, since, maxWaitMs, resolve, reject };
 
     const leftUs = (this.#earlierDeadlines.get(part) ?? since) - since;
     const waiting: WaitingCall = {
       call,
       since,
-      maxQueueMs: leftUs > 0 ? leftUs / 1_000 : part.maxQueueMs,
+      maxWaitMs: leftUs > 0 ? leftUs / 1_000 : maxWaitMs,
       resolve,
       reject: (error) => {
         if (error === POSTPONED) this.#earlierDeadlines.set(part, this.#deadlineOf(waiting));
@@ -71,19 +78,32 @@ export class CallWaits {
     return !contention.hasLastedSince(timeoutAt) || clock.steady() > this.#deadlineOf(waiting);
   }
 
+  /**
+   * Whether a check would be denied as overload while its write is in flight, and so be charged for nothing.
+   * @param readUs the duration of the last read.
+   */
+  wouldMissDeadline(waiting: WaitingCall, readUs: number): boolean {
+    const answerAt = this.#sources.clock.steady() + Math.min(WRITE_FACTOR * readUs, MAX_MARGIN_US);
+    return chargesOnlyIfAllowed(waiting.call) && answerAt > this.#deadlineOf(waiting);
+  }
+
   /** Returns how long a call may still let other processes go first: until half of its wait is over. */
   spareUs(waiting: WaitingCall): number {
     return (this.#startOf(waiting) + this.#deadlineOf(waiting)) / 2 - this.#sources.clock.steady();
   }
 
   #deadlineOf(waiting: WaitingCall): number {
-    return this.#startOf(waiting) + 1_000 * (waiting.maxQueueMs ?? MAX_QUEUE_MS);
+    return this.#startOf(waiting) + 1_000 * waiting.maxWaitMs;
   }
 
   /** A caller's timeout does not include the wait for a connection. */
   #startOf({ since }: WaitingCall): number {
     return Math.max(since, this.#sources.database.openedAt);
   }
+}
+
+function chargesOnlyIfAllowed(call: RowCall): boolean {
+  return call.kind === "decide" || (call.kind === "take" && !call.served && !call.chargeDenied);
 }
 
 /** Rejects the calls that match, by default to hand them back. Returns the others. */

@@ -81,6 +81,8 @@ export class KeyCommit {
   readonly #queue: KeyQueue;
   readonly #records: MovedRecords;
   #batch: WaitingCall[] = [];
+  /** The duration of the last read. */
+  #readUs = 0;
   /** The calls of the last write, until it is certain that the database lacks it. */
   #unconfirmed: readonly WaitingCall[] = [];
   /** The last write that the database has refused. It may have arrived all the same; see write-stamps.ts. */
@@ -147,6 +149,7 @@ export class KeyCommit {
       const startedAt = clock.steady();
       const beforeRead = new Set(this.#batch);
       const { entry, gate } = await this.#read();
+      this.#readUs = clock.steady() - startedAt;
 
       const refused = this.#refused;
       this.#refused = undefined;
@@ -298,7 +301,11 @@ export class KeyCommit {
   }
 
   #runBatch(snapshot: Snapshot, now: number): Plan {
-    this.#batch = rejectWhere(this.#batch, (waiting) => this.#context.waits.isLate(waiting));
+    const { waits } = this.#context;
+    const isTooLate = (waiting: WaitingCall) =>
+      waits.isLate(waiting) || waits.wouldMissDeadline(waiting, this.#readUs);
+    this.#batch = rejectWhere(this.#batch, isTooLate);
+
     const batch = new RowBatch();
     for (const { call } of this.#batch) batch.add(call);
 

@@ -3,16 +3,21 @@
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limiter } from "tidegate";
+import { withRateLimit } from "tidegate/fetch";
 import type { KeyValueDatabase } from "tidegate/key-value";
 import { createMapDatabase } from "tidegate-test-support/map-database";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { beforeEach, test, vi } from "vitest";
 import { systemRandom, systemTimer } from "../../../src/runtime/system.ts";
+import { toDatabaseKey } from "../../../src/stores/key-value/stored-value.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { CENTURY, openNode, REQUEST, remainingOf } from "./support.ts";
 
 const LIMIT = 100_000;
 const policy = { limits: [fixedWindow({ limit: LIMIT, window: CENTURY })], timeout: "250ms" };
+const GATE_KEY = toDatabaseKey(`gate:${toDatabaseKey("k:api:ann")}`);
+
+const delay = (ms: number) => new Promise<void>((resolve) => systemTimer.after(ms, resolve));
 
 beforeEach(() => {
   const random = vi.spyOn(systemRandom, "next").mockImplementation(createSeededRandom(1).next);
@@ -41,11 +46,12 @@ async function finish<Result>(work: Promise<Result>): Promise<Result> {
 }
 
 /** Opens a process whose round trips take this long, give or take a quarter. */
-function openAt(database: KeyValueDatabase, roundTripMs: number): Limiter {
-  const travel = () => {
-    const ms = Math.round((roundTripMs / 2) * (0.75 + systemRandom.next() / 2));
-    return new Promise<void>((resolve) => systemTimer.after(ms, resolve));
-  };
+function openAt(
+  database: KeyValueDatabase,
+  roundTripMs: number,
+  timeout = policy.timeout,
+): Limiter {
+  const travel = () => delay(Math.round((roundTripMs / 2) * (0.75 + systemRandom.next() / 2)));
   const roundTrip = <Result>(operation: () => Promise<Result>) =>
     travel().then(operation).finally(travel);
 
@@ -53,7 +59,7 @@ function openAt(database: KeyValueDatabase, roundTripMs: number): Limiter {
     get: (key) => roundTrip(() => database.get(key)),
     compareAndSet: (key, change) => roundTrip(() => database.compareAndSet(key, change)),
   };
-  return openNode(distant, policy);
+  return openNode(distant, { ...policy, timeout });
 }
 
 /** Checks the key without a pause, for longer than a check may wait. Returns the source of each decision. */
@@ -62,6 +68,12 @@ async function keepChecking(node: Limiter): Promise<string[]> {
   const sources: string[] = [];
   while (Date.now() < endsAt) sources.push((await node.check(REQUEST)).source);
   return sources;
+}
+
+/** Returns a function that sends a request through a middleware, and returns the status. */
+function serve(limiter: Limiter): () => Promise<number> {
+  const handle = withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ann" });
+  return async () => (await handle(new Request("http://localhost/"))).status;
 }
 
 const times = (count: number, roundTripMs: number): number[] => Array(count).fill(roundTripMs);
@@ -86,10 +98,9 @@ test.for([
 
 test("a process that keeps the gate closed and never wins delays the others, but denies them nothing", async () => {
   const database = createMapDatabase();
-  const isCount = (value: string) => value.includes("\t");
   const compareAndSet: KeyValueDatabase["compareAndSet"] = async (key, change) => {
     // Stands for a process of Tidegate 0.1, which ignores the gate, and is always first.
-    if (isCount(change.value)) await openNode(database, policy).check(REQUEST);
+    if (key !== GATE_KEY) await openNode(database, policy).check(REQUEST);
     return database.compareAndSet(key, change);
   };
   const nodes = [openAt({ get: database.get, compareAndSet }, 40), openAt(database, 4)];
@@ -108,3 +119,77 @@ test("a lone process reads the gate of a busy key ten times a second at most, an
   assert.equal(database.entries.size, 1);
   assert.ok(database.counts.reads <= sources.length + 60, `${database.counts.reads} reads`);
 });
+
+test("a key that is only read any more needs no reads of its gate", async () => {
+  const database = createMapDatabase();
+  const node = openAt(database, 80);
+  await finish(node.check(REQUEST));
+  await finish(node.check(REQUEST));
+  await finish(delay(2_000));
+
+  const { reads } = database.counts;
+  await finish(node.peek(REQUEST));
+
+  assert.equal(database.counts.reads, reads + 1);
+});
+
+test.for(["get", "compareAndSet"] as const)(
+  "a gate whose %s hangs does not fail the checks of its key",
+  async (operation) => {
+    const database = createMapDatabase();
+    let hangingCalls = 0;
+    const hangAtGate = (key: string, change: never) => {
+      if (key !== GATE_KEY) return database[operation](key, change);
+      hangingCalls += 1;
+      return new Promise(() => {});
+    };
+    const nodes = times(4, 10).map((ms) => openAt({ ...database, [operation]: hangAtGate }, ms));
+
+    const sources = (await finish(Promise.all(nodes.map(keepChecking)))).flat();
+
+    assert.ok(hangingCalls > 0);
+    assert.deepEqual(new Set(sources), new Set(["store"]));
+    assert.equal(await finish(remainingOf(nodes[0]!)), LIMIT - sources.length);
+  },
+);
+
+test("the gate works with a driver that returns digits as a number", async () => {
+  const database = createMapDatabase();
+  const get = async (key: string) => {
+    const entry = await database.get(key);
+    return entry && { value: (Number(entry.value) || entry.value) as string };
+  };
+  const nodes = [8, 40].map((ms) => openAt({ ...database, get }, ms));
+
+  const sources = (await finish(Promise.all(nodes.map(keepChecking)))).flat();
+
+  assert.deepEqual(new Set(sources), new Set(["store"]));
+});
+
+test("a request that a middleware denies as overload costs nothing", async () => {
+  const database = createMapDatabase();
+  const nodes = times(16, 40).map((ms) => openAt(database, ms));
+  const senders = nodes.map(serve);
+
+  const requests = Array.from({ length: 320 }, (_, index) =>
+    delay(10 * index).then(senders[index % senders.length]),
+  );
+  const statuses = await finish(Promise.all(requests));
+  await finish(delay(1_000));
+
+  const served = statuses.filter((status) => status === 200).length;
+  assert.ok(statuses.includes(503), "the load is too low");
+  assert.equal(await finish(remainingOf(nodes[0]!)), LIMIT - served);
+});
+
+test.for([
+  { roundTripMs: 200, timeout: "250ms" },
+  { roundTripMs: 400, timeout: "1s" },
+])(
+  "a middleware serves a lone request at a round trip of $roundTripMs ms",
+  async ({ roundTripMs, timeout }) => {
+    const send = serve(openAt(createMapDatabase(), roundTripMs, timeout));
+
+    for (let round = 0; round < 10; round += 1) assert.equal(await finish(send()), 200);
+  },
+);
