@@ -25,6 +25,8 @@ const TTL_SECONDS = 60;
 const TURN_US = 100_000;
 /** A longer gap between two writes leaves any process the time for its own, so the key needs no gate. */
 const BUSY_GAP_US = 250_000;
+/** With shorter gaps, even quick writes shut a distant process out, so the time between them counts too. */
+const DENSE_GAP_US = 20_000;
 const MAX_KEYS = 10_000;
 /** A gate may be on another shard than its key, and hang or be throttled alone. So it delays a check only this long. */
 const MAX_DELAY_MS = 20;
@@ -120,10 +122,12 @@ export class KeyGates {
   recordWrite(key: string, { startedAt, gapUs }: { startedAt: number; gapUs: number }): void {
     const lastAt = this.#clock.steady();
     const attemptUs = lastAt - startedAt;
-    const { usedUs = 0, losses } = this.#findTurn(key) ?? {};
+    const turn = this.#findTurn(key);
+    const since = turn !== undefined && gapUs <= DENSE_GAP_US ? turn.lastAt : startedAt;
+    const usedUs = (turn?.usedUs ?? 0) + lastAt - since;
 
-    const isBusy = gapUs <= BUSY_GAP_US + attemptUs || losses !== undefined;
-    if (isBusy) setNewest(this.#turns, key, { usedUs: usedUs + attemptUs, lastAt }, MAX_KEYS);
+    const isBusy = gapUs <= BUSY_GAP_US + attemptUs || turn?.losses !== undefined;
+    if (isBusy) setNewest(this.#turns, key, { usedUs, lastAt }, MAX_KEYS);
     else this.#turns.delete(key);
   }
 

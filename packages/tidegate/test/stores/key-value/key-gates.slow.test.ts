@@ -96,6 +96,18 @@ test.for([
   assert.equal(await finish(remainingOf(nodes[0]!)), LIMIT - sources.length);
 });
 
+test("near processes with quick writes let the requests of a distant one through a middleware", async () => {
+  const database = createMapDatabase();
+  const near = Array.from({ length: 3 }, () => openNode(database, policy));
+  const senders = [...near, openAt(database, 12)].map(serve);
+
+  const requests = Array.from({ length: 600 }, (_, index) =>
+    delay(5 * index).then(senders[index % senders.length]),
+  );
+
+  assert.deepEqual(new Set(await finish(Promise.all(requests))), new Set([200]));
+});
+
 test("a process that keeps the gate closed and never wins delays the others, but denies them nothing", async () => {
   const database = createMapDatabase();
   const compareAndSet: KeyValueDatabase["compareAndSet"] = async (key, change) => {
