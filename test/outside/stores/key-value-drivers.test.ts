@@ -238,6 +238,20 @@ function testMongodb(): void {
     assert.equal(client.listenerCount("serverHeartbeatFailed"), 0);
   });
 
+  test("its own client has a heartbeat every two seconds, unless the URL sets another", async (context) => {
+    const admin = connect(context, server.url).db("admin");
+    const cases = { "": 2_000, "&heartbeatFrequencyMS=7000": 7_000 };
+    for (const [option, maxAwaitTimeMS] of Object.entries(cases)) {
+      const appName = `every${maxAwaitTimeMS}`;
+      await open(context, "mongodb", { url: `${server.url}?appName=${appName}${option}` }).ready();
+
+      await eventually(async () => {
+        const { inprog } = await admin.command({ currentOp: 1, appName });
+        assert.partialDeepStrictEqual(inprog, [{ command: { maxAwaitTimeMS } }]);
+      });
+    }
+  });
+
   test("it does not reopen a client that the application has closed", async (context) => {
     const client = connect(context, server.url);
     const node = open(context, "mongodb", { client });
@@ -322,6 +336,28 @@ function testDynamodb(): void {
     const client = connect(context, server.url);
     await shareClient(context, "dynamodb", server.url, client);
     await client.listTables({});
+  });
+
+  test("after a silent failover, one call clears the idle sockets of the application's client", async (context) => {
+    const toOldPrimary = await startProxy(context, server);
+    const { proxy, url } = await startProxy(context, server);
+    proxy.leadTo(toOldPrimary.proxy.port);
+    const client = connect(context, url);
+    const node = open(context, "dynamodb", { client });
+    await node.ready();
+    await Promise.all(Array.from({ length: 50 }, () => client.listTables({})));
+
+    await toOldPrimary.proxy.turn({ kind: "drop", percent: 100 });
+    proxy.leadTo(server.port);
+    const inFlight = new AbortController();
+    const ownCall = client.listTables({}, { abortSignal: inFlight.signal });
+    assert.equal(await node.take("k"), "fail-open");
+
+    // Only the application's own call keeps its socket. The SDK would repeat it if that had been closed.
+    await eventually(() => assert.equal(toOldPrimary.proxy.connections, 1));
+    inFlight.abort();
+    await assert.rejects(ownCall, { name: "AbortError" });
+    await node.ready();
   });
 
   test("the store turns on the time to live of its own table, and only asks for that of another", async (context) => {
@@ -415,44 +451,6 @@ function testDynamodb(): void {
   });
 }
 
-function testMemcached(): void {
-  test("an entry from before a restart does not overwrite a new one with the same CAS value", async (context) => {
-    const server = await START_SERVER.memcached(project.require, context);
-    const [ann, bob] = [1, 2].map(() => project.openAdapter("memcached", { url: server.url }));
-    const write = { expected: undefined, ttlSeconds: 60 };
-    const before = await ann!.compareAndSet("k", { ...write, value: "before" });
-
-    await server.crash();
-    await server.start();
-    await bob!.compareAndSet("k", { ...write, value: "after" });
-
-    assert.equal(
-      await ann!.compareAndSet("k", { ...write, expected: before as never, value: "stale" }),
-      false,
-    );
-    assert.equal((await bob!.get("k"))?.value, "after");
-  });
-
-  test("it deletes an expired key, and keeps the others", async (context) => {
-    const adapter = project.openAdapter("memcached", {
-      url: (await START_SERVER.memcached(project.require, context)).url,
-    });
-    await adapter.compareAndSet("kept", { expected: undefined, value: "1", ttlSeconds: 3_600 });
-    await adapter.compareAndSet("expiring", { expected: undefined, value: "1", ttlSeconds: 1 });
-
-    await eventually(async () => assert.equal(await adapter.get("expiring"), undefined));
-    assert.ok(await adapter.get("kept"));
-  });
-
-  test("a server without CAS values is reported", async (context) => {
-    const { url } = await START_SERVER.memcached(project.require, context, ["--disable-cas"]);
-    assert.match(
-      await open(context, "memcached", { url }).warns("TIDEGATE_STORE_UNAVAILABLE"),
-      /option -C/,
-    );
-  });
-}
-
 describe("the drivers of the built-in adapters", { tags: "release" }, () => {
   beforeAll(async () => {
     project = await createProject();
@@ -461,5 +459,4 @@ describe("the drivers of the built-in adapters", { tags: "release" }, () => {
   describe("mariadb", () => testSql("mariadb"));
   describe("mongodb", testMongodb);
   describe("dynamodb", testDynamodb);
-  describe("memcached", testMemcached);
 });

@@ -66,7 +66,7 @@ const COMMON_CAUSES = {
       await new Promise<void>((resolve) => systemTimer.after(50, resolve));
     },
   paused: "**a write fails**",
-  // As for keyValueStore, the database is near. The page names the gap with a distant one.
+  // As for keyValueStore, the database is near. key-gates.slow.test.ts has distant ones, in virtual time.
   withinLimit: ({ bypass }) => bypass(),
   locked: "see keyValueStore",
   stuck: "no locks",
