@@ -77,11 +77,8 @@ export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
           typeof value === "object" ? { ...problem, got: describeKind(value) } : problem;
         const isQuotedNumber =
           keywords.type === "integer" && typeof value === "string" && /^\d+$/.test(value);
-        report(
-          isQuotedNumber
-            ? { ...shown, path: [], remedy: "remove the quotes" }
-            : { ...shown, path: [] },
-        );
+        const advice = isQuotedNumber ? { remedy: "remove the quotes" } : {};
+        report({ ...shown, ...advice, path: [] });
       },
     );
   });

@@ -15,7 +15,7 @@ const CONTENT = new RegExp(
   String.raw`${LINE_START}(?:--- +|(?!%|${DASHES_OR_DOTS})(?<indent>[ \t]*))(?<first>[^\s#])`,
 );
 
-/** Like readEvents(). Warns if the rest of the file has any content. */
+/** Like readEvents(). Content after the first document is no error, because the original loads such a file. */
 export function readFirstDocument(source: YamlSource): Event[] | undefined {
   const content = CONTENT.exec(source.text);
   if (content === null) return readEvents(source, true);

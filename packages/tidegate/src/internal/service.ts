@@ -10,7 +10,7 @@ export { resolveGrant } from "../calls/grants.ts";
 export { resetInStore, validateReset } from "../calls/key-reset.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { resolve } from "../calls/requests/resolve-request.ts";
-export { type PreviousTotal, readUsageWithPrevious } from "../calls/usage/previous-totals.ts";
+export { haveSameUnitAndPeriod, readUsageWithPrevious } from "../calls/usage/previous-totals.ts";
 export type { CounterReading } from "../calls/usage/read-key.ts";
 export { type KeyRecord, readKeyRecord, readStoredKey } from "../calls/usage/usage.ts";
 export { awaitPermit } from "../calls/waiting/permit-wait.ts";

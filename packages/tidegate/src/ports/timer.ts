@@ -17,9 +17,13 @@ export interface TimerOptions {
 export const BACKGROUND = { ref: false };
 
 /** Settles like `work`, or resolves with undefined after `ms`. The work goes on after that. */
-export function waitAtMost(ms: number, timer: Timer, work: Promise<unknown>): Promise<unknown> {
-  const timeout = withResolvers<void>();
-  const cancel = timer.after(ms, timeout.resolve);
+export function waitAtMost<Result>(
+  ms: number,
+  timer: Timer,
+  work: Promise<Result>,
+): Promise<Result | undefined> {
+  const timeout = withResolvers<undefined>();
+  const cancel = timer.after(ms, () => timeout.resolve(undefined));
   return Promise.race([work, timeout.promise]).finally(cancel);
 }
 

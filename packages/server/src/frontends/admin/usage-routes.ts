@@ -2,12 +2,12 @@
 // People bill from these numbers, so a row has no number that is only a guess.
 
 import { isPattern, show } from "tidegate/internal/options";
-import { readUsageWithPrevious } from "tidegate/internal/service";
+import { haveSameUnitAndPeriod, readUsageWithPrevious } from "tidegate/internal/service";
 import type { LivePolicy } from "tidegate-control";
 import { inSlices, nextTick, type Steps } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { withinOpenReads } from "../../calls/open-reads.ts";
-import { isAlike, listKeptSince } from "../../node/changes/kept-totals.ts";
+import { listKeptSince } from "../../node/changes/kept-totals.ts";
 import { whyCountsAreUnknown, whyLimitsAreUnknown } from "../../node/reports/explain-code.ts";
 import { overridesAt } from "../../node/reports/pages.ts";
 import type { KeyList, UsageReport, UsageRow } from "../../node/reports/usage-resources.ts";
@@ -125,7 +125,10 @@ function createPreviousRows(call: AdminCall, policy: LivePolicy): typeof toRows 
       if (total.used === undefined) return unknownBecause(UNCLEAR);
       if (total.used > 0 || !inherited.includes(total.name)) continue;
       const late = starts.find(
-        (start) => start.plan === plan && isAlike(start, total) && start.at > total.periodStart,
+        (start) =>
+          start.plan === plan &&
+          haveSameUnitAndPeriod(start, total) &&
+          start.at > total.periodStart,
       );
       if (late !== undefined) return unknownBecause(`keepPrevious was only set at ${late.at}`);
     }

@@ -2,6 +2,7 @@
 // the end of its period. So if that option came later, a total of 0 may stand for a count that is gone.
 
 import type { Limit } from "tidegate";
+import { haveSameUnitAndPeriod } from "tidegate/internal/service";
 import { type Change, type PolicyDefinition, policyAfterChange } from "tidegate-control";
 import type { Control } from "./control.ts";
 
@@ -17,7 +18,7 @@ export function listNewlyKept(
     const lossy = listLossyWindows(limitsOf(before, plan));
     const keeping = listWindows(limitsOf(after, plan)).filter(({ keepPrevious }) => keepPrevious);
     return keeping
-      .filter((window) => lossy.some((old) => isAlike(old, window)))
+      .filter((window) => lossy.some((old) => haveSameUnitAndPeriod(old, window)))
       .map(({ unit, per }) => ({ plan, unit, per }));
   });
 }
@@ -47,10 +48,7 @@ function listWindows(limits: readonly Limit[]) {
 function listLossyWindows(limits: readonly Limit[]) {
   const windows = listWindows(limits);
   return windows.filter(
-    (window) => !windows.some((other) => other.keepPrevious && isAlike(other, window)),
+    (window) =>
+      !windows.some((other) => other.keepPrevious && haveSameUnitAndPeriod(other, window)),
   );
-}
-
-export function isAlike(a: KeptWindow, b: KeptWindow): boolean {
-  return a.per === b.per && a.unit === b.unit;
 }

@@ -17,13 +17,14 @@ import { derivedName } from "../../algorithms/limit-id.ts";
 import { createState, formatInstant } from "../../algorithms/state/state.ts";
 import { omitUndefined } from "../../decisions/optional-fields.ts";
 import type { KeyRequest, KeyUsage, Limiter } from "../../limiter.ts";
+import { DAY_US } from "../../platform/time-units.ts";
 import { inOrderOf } from "../../policy/limit-set.ts";
 import { contextOf } from "../call-context.ts";
 import { createParts } from "../requests/parts.ts";
 import { type CounterReading, readCounters, readKey } from "./read-key.ts";
 import { toKeyUsage } from "./usage.ts";
 
-const SHORTEST_MONTH_MS = 28 * 86_400_000;
+const SHORTEST_MONTH_US = 28 * DAY_US;
 
 /** The period before the present one of a calendar window. */
 export interface PreviousTotal {
@@ -57,7 +58,7 @@ export async function readUsageWithPrevious(
   const all = [...counters, ...others];
   const copies = all.flatMap((counter) => listFormerTotals(entry.name, counter));
   const isRepeated = (total: PreviousTotal) =>
-    copies.some((copy) => isAlike(copy, total) && copy.used === total.used);
+    copies.some((copy) => haveSameUnitAndPeriod(copy, total) && copy.used === total.used);
   const ofOtherUnits = others
     .flatMap(listTotals)
     .filter((total) => total.used && !isRepeated(total));
@@ -99,7 +100,7 @@ function isDue({ per, periodEnd }: PreviousTotal, present: PreviousTotal[], nowU
   if (DAYS_MAX[per] <= DAYS_MAX[longest?.per ?? "month"]) return true;
 
   // Without a present period, the total stays for the shortest month, so that no two monthly bills have it.
-  if (longest === undefined) return nowUs / 1_000 - Date.parse(periodEnd) < SHORTEST_MONTH_MS;
+  if (longest === undefined) return nowUs - 1_000 * Date.parse(periodEnd) < SHORTEST_MONTH_US;
   return periodEnd > longest.periodStart && periodEnd <= longest.periodEnd;
 }
 
@@ -120,7 +121,8 @@ function combine(present: PreviousTotal[], former: PreviousTotal[]): PreviousTot
   const all = [...present, ...former];
   // After a move of the billing day, a total may have other dates than its copy. But a 0 with other dates is no copy.
   const covers = (other: PreviousTotal, total: PreviousTotal) =>
-    isAlike(other, total) && (other.used !== 0 || other.periodEnd === total.periodEnd);
+    haveSameUnitAndPeriod(other, total) &&
+    (other.used !== 0 || other.periodEnd === total.periodEnd);
   const added = former.filter((total) => total === all.find((other) => covers(other, total)));
 
   return [...present, ...added].flatMap((total) => {
@@ -138,6 +140,11 @@ function combine(present: PreviousTotal[], former: PreviousTotal[]): PreviousTot
   });
 }
 
-function isAlike(a: PreviousTotal, b: PreviousTotal): boolean {
+interface UnitAndPeriod {
+  readonly unit?: string | undefined;
+  readonly per: string;
+}
+
+export function haveSameUnitAndPeriod(a: UnitAndPeriod, b: UnitAndPeriod): boolean {
   return a.per === b.per && a.unit === b.unit;
 }

@@ -145,7 +145,7 @@ async function finishBeside<Result>(
 ): Promise<Result | undefined> {
   const result = gateCall.catch(() => undefined);
   await keyCall;
-  return waitAtMost(MAX_DELAY_MS, systemTimer, result) as Promise<Result | undefined>;
+  return waitAtMost(MAX_DELAY_MS, systemTimer, result);
 }
 
 /** Returns how long a gate stays closed. A later end than any process sets is from before the key's time went back. */
