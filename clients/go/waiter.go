@@ -60,8 +60,8 @@ func queueNameOf(request Request) queueName {
 	slices.Sort(units)
 
 	return queueName{
-		policyKey: policyKey{policy: request.Policy, key: request.Key},
-		variant:   fmt.Sprint(request.Plan, request.Limits, units),
+		policy: request.Policy, key: request.Key,
+		variant: fmt.Sprint(request.Plan, request.Limits, units),
 	}
 }
 

@@ -1,13 +1,13 @@
 module hosts
 
-go 1.26.0
+go 1.27.0
 
 replace tidegate => ../../../../clients/go
 
 require (
 	github.com/coder/websocket v1.8.17
 	github.com/go-chi/chi/v5 v5.5.0
-	github.com/rs/cors v1.11.1
+	github.com/rs/cors v1.12.0
 	tidegate v0.0.0-00010101000000-000000000000
 )
 
