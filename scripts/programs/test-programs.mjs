@@ -39,7 +39,7 @@ const DEBIAN = {
 if (isRelease) Object.assign(DEBIAN, { memcached: "memcached", mariadbd: "mariadb-server-core" });
 
 const SHELLCHECK = "shellcheck=0.11.0";
-const PYTHON_LINTERS = "mypy==2.5.0 ruff==0.17.8";
+const PYTHON_LINTERS = "mypy==2.5.0 ruff==0.17.9";
 
 const CONDA = [
   "actionlint=1.7.12",
@@ -69,7 +69,7 @@ const STORES = [
 const GO = [
   "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0",
   // Reads a Compose file as Docker Compose does. Its program is named cmd.
-  "github.com/compose-spec/compose-go/v2/cmd@v2.16.2",
+  "github.com/compose-spec/compose-go/v2/cmd@v2.18.0",
   "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible",
   GHZ,
   ENVOY_RATELIMIT,
@@ -79,28 +79,18 @@ const GO = [
 const PYTHON_PACKAGES = [
   ENVOY,
   "grpcio==1.86.1",
-  "grpcio-tools==1.86.0",
+  "grpcio-tools==1.86.1",
   "redis==8.2.1",
   "gguf==0.19.0",
   PYTHON_HOSTS,
-  "slowapi==0.1.10 djangorestframework==3.18.3 django==5.2.20",
+  "slowapi==0.1.10 djangorestframework==3.18.4 django==6.1.4",
   PYTHON_LINTERS,
 ];
 
-/** The oldest and the newest Python that the client supports. */
-const PYTHON_VERSIONS = [];
-if (isRelease) PYTHON_VERSIONS.push("python=3.11", "python=3.15");
-
-const INTERPRETERS = PYTHON_VERSIONS.map((name) => ({
-  name,
-  program: join(condaDirectory(name), "python"),
-  directory: cacheDirectory("python", name.replace("=", "-"), PYTHON_HOSTS),
-}));
-
 /** For examples/ai-gateway. Not on the PYTHONPATH, because FastAPI has some of their dependencies too. */
 const MODEL_CLIENTS =
-  "openai==3.76.1 anthropic==2.25.0 langchain-openai==1.8.11 langchain-anthropic==1.9.3 " +
-  "pydantic-ai-slim==2.82.0 openai-agents==0.28.0";
+  "openai==3.80.0 anthropic==2.25.0 langchain-openai==1.8.11 langchain-anthropic==1.9.3 " +
+  "pydantic-ai-slim==2.85.0 openai-agents==0.30.0";
 
 const JAVA = [
   "io.grpc:grpc-netty-shaded:1.85.1",
@@ -115,12 +105,9 @@ export function installDebianPrograms() {
 /** Installs all programs that are not from Debian. It continues after a problem. */
 export function installOtherPrograms() {
   const problems = [];
-  for (const name of [...CONDA, ...STORES, ...PYTHON_VERSIONS])
-    problems.push(installCondaProgram(name));
+  for (const name of [...CONDA, ...STORES]) problems.push(installCondaProgram(name));
   for (const name of GO) problems.push(buildGoProgram(name));
   for (const name of [...PYTHON_PACKAGES, MODEL_CLIENTS]) problems.push(installPythonPackage(name));
-  for (const interpreter of INTERPRETERS)
-    problems.push(installPythonPackage(PYTHON_HOSTS, interpreter));
   for (const name of JAVA) problems.push(downloadJavaLibrary(name));
   return problems.find((problem) => problem !== undefined);
 }
@@ -154,6 +141,5 @@ export function programEnvironment() {
     PYTHONPYCACHEPREFIX: cacheDirectory("python", "bytecode"),
     TIDEGATE_TEST_STORES: JSON.stringify(STORES.map((store) => [store, condaDirectory(store)])),
     TIDEGATE_TEST_MODEL_CLIENTS: pythonDirectory(MODEL_CLIENTS),
-    TIDEGATE_TEST_PYTHONS: JSON.stringify(INTERPRETERS),
   };
 }

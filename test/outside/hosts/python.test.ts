@@ -1,6 +1,6 @@
 // The middleware of clients/python must not change how an application behaves on FastAPI, Flask or Django (see
 // compare.ts). The applications are in python/. Each runs under a real server: once without a middleware, and once for
-// each way to mount it. `npm run test:release` adds the other mounts, policies and versions of Python.
+// each way to mount it. `npm run test:release` adds the other mounts and policies.
 
 import { execFile } from "node:child_process";
 import { join } from "node:path";
@@ -16,18 +16,6 @@ import { ROOT } from "../../tidy/repository-files.ts";
 import { compare, type Limited, POLICIES } from "./compare.ts";
 import { type FeatureName, send } from "./features.ts";
 import { startUpstream } from "./upstream.ts";
-
-interface Python {
-  readonly name: string;
-  readonly program: string;
-  /** Where its packages are. */
-  readonly directory: string | undefined;
-}
-
-const releasePythons = isRelease ? process.env.TIDEGATE_TEST_PYTHONS : undefined;
-const PYTHONS: Python[] = releasePythons
-  ? JSON.parse(releasePythons)
-  : [{ name: "python", program: "python3", directory: process.env.PYTHONPATH }];
 
 const GUNICORN = "gunicorn --no-control-socket --graceful-timeout=0";
 const SERVERS = {
@@ -101,14 +89,14 @@ interface Limit {
 }
 
 /** Returns the folder and the variables of an application's process. python/common.py reads SETTINGS. */
-function processOptionsOf({ directory }: Python, { server }: Deployment, limit: Limit) {
+function processOptionsOf({ server }: Deployment, limit: Limit) {
   const settings = {
     upstream: upstream.url,
     service: `http://127.0.0.1:${service.httpPort}`,
     server,
     ...limit,
   };
-  const PYTHONPATH = `${join(ROOT, "clients/python/src")}:${directory}`;
+  const PYTHONPATH = `${join(ROOT, "clients/python/src")}:${process.env.PYTHONPATH}`;
   return {
     cwd: join(import.meta.dirname, "python"),
     // The fixed seed gives sets the same order in the two processes that are compared.
@@ -117,28 +105,23 @@ function processOptionsOf({ directory }: Python, { server }: Deployment, limit: 
 }
 
 /** Returns the URL of the application, once it answers. */
-async function startApplication(
-  scope: Scope,
-  python: Python,
-  deployment: Deployment,
-  limit: Limit,
-) {
+async function startApplication(scope: Scope, deployment: Deployment, limit: Limit) {
   const port = await freePort();
   const args = `-m ${SERVERS[deployment.server](port)} ${deployment.host}-app:app`.split(" ");
-  const options = processOptionsOf(python, deployment, limit);
-  scope.onTestFinished(startGroup(python.program, args, options).stop);
+  const options = processOptionsOf(deployment, limit);
+  scope.onTestFinished(startGroup("python3", args, options).stop);
 
   await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
   return `http://127.0.0.1:${port}`;
 }
 
 /** As a program, an application calls itself with its framework's test client, and fails if a request is denied. */
-async function runTestClient(python: Python, deployment: Deployment, limit: Limit): Promise<void> {
-  const options = processOptionsOf(python, deployment, limit);
-  await promisify(execFile)(python.program, [`${deployment.host}-app.py`], options);
+async function runTestClient(deployment: Deployment, limit: Limit): Promise<void> {
+  const options = processOptionsOf(deployment, limit);
+  await promisify(execFile)("python3", [`${deployment.host}-app.py`], options);
 }
 
-function testDeployment(python: Python, deployment: Deployment): void {
+function testDeployment(deployment: Deployment): void {
   const { host, mounts, inCi } = deployment;
   const lacks: FeatureName[] =
     host === "fastapi" ? [] : ["timeout", "the caller leaves before the response", "WebSocket"];
@@ -146,16 +129,16 @@ function testDeployment(python: Python, deployment: Deployment): void {
   const hostScope = suiteScope();
   let plain: string;
   beforeAll(async () => {
-    plain = await startApplication(hostScope, python, deployment, {});
+    plain = await startApplication(hostScope, deployment, {});
   });
 
-  for (const mount of releasePythons ? Object.keys(mounts) : inCi) {
-    for (const policy of releasePythons ? ["rate", "queue", "permits"] : ["permits"]) {
+  for (const mount of isRelease ? Object.keys(mounts) : inCi) {
+    for (const policy of isRelease ? ["rate", "queue", "permits"] : ["permits"]) {
       describe(`${mount}: ${policy}`, () => {
         const scope = suiteScope();
         let url: string;
         beforeAll(async () => {
-          url = await startApplication(scope, python, deployment, { mount, policy });
+          url = await startApplication(scope, deployment, { mount, policy });
         });
 
         const holdsPermits = policy === "permits";
@@ -164,18 +147,16 @@ function testDeployment(python: Python, deployment: Deployment): void {
           { url: () => url, holdsPermits, ...mounts[mount] },
         );
         if (holdsPermits) {
-          test("the test client", () => runTestClient(python, deployment, { mount, policy }));
+          test("the test client", () => runTestClient(deployment, { mount, policy }));
         }
       });
     }
   }
 }
 
-for (const python of PYTHONS) {
-  for (const deployment of DEPLOYMENTS) {
-    const { host, server, inCi } = deployment;
-    if (!releasePythons && inCi.length === 0) continue;
+for (const deployment of DEPLOYMENTS) {
+  const { host, server, inCi } = deployment;
+  if (!isRelease && inCi.length === 0) continue;
 
-    describe(`${python.name}, ${host}, ${server}`, () => testDeployment(python, deployment));
-  }
+  describe(`${host}, ${server}`, () => testDeployment(deployment));
 }

@@ -7,12 +7,10 @@ annotated as a datetime is parsed from ISO 8601. Unknown fields are ignored, sin
 import re
 from datetime import datetime
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from ._requests import Json
 from ._results import Crossing, Decision, LimitStatus, LimitUsage, Usage
-
-Result = TypeVar("Result", Decision, Crossing, LimitStatus, LimitUsage, Usage)
 
 DATETIME_TYPES = datetime, datetime | None
 
@@ -41,7 +39,9 @@ def parse_usage(result: Json) -> Usage:
     return _parse(Usage, result, limits=[_parse(LimitUsage, limit) for limit in result["limits"]])
 
 
-def _parse(cls: type[Result], source: Json, **values: Any) -> Result:
+def _parse[Result: (Decision, Crossing, LimitStatus, LimitUsage, Usage)](
+    cls: type[Result], source: Json, **values: Any
+) -> Result:
     """Build a dataclass from `values`, and take its other fields from `source`."""
     for json_name, value in source.items():
         field = cls.__dataclass_fields__.get(_python_name(json_name))

@@ -115,7 +115,7 @@ class Decision:
     """Whether a denied request lacks only permits or reserved units. `retry_after` is then a hint."""
     crossed: list[Crossing] = field(default_factory=list)
     """The thresholds that this call has reached."""
-    parts: list["Decision | None"] = field(default_factory=list)
+    parts: list[Decision | None] = field(default_factory=list)
     """For a list: the decision of each request. After a denial, the others may be None."""
 
     # Only peek() sets these fields.

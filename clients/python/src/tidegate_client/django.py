@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, TypeVar, Unpack, cast
+from typing import Any, Unpack, cast
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
 from django.http import HttpRequest, HttpResponse
@@ -22,10 +22,10 @@ from ._results import Decision
 
 __all__ = ["rate_limit"]
 
-View = TypeVar("View", bound=Callable[..., Any])
 
-
-def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Callable[[View], View]:
+def rate_limit[View: Callable[..., Any]](
+    client: Client, **options: Unpack[Options[HttpRequest]]
+) -> Callable[[View], View]:
     """Return a decorator for sync and async views, which MIDDLEWARE may name too. It sets `request.rate_limit`.
 
     Django REST framework checks tokens after all middleware. To count its users, put the decorator below @api_view.

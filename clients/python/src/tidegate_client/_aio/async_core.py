@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from .._catalog import find_limits, has_permits, lacks_plan
 from .._core import Core, with_new_id
@@ -23,9 +23,6 @@ from .batches import Batcher
 from .call_pool import CallPools, estimate_unbatched_bytes
 from .decision_call import DecisionCall, FirstTry, NoFreePermitError
 from .settler import Settler
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class AsyncCore:
@@ -88,7 +85,7 @@ class AsyncCore:
             step = await self._run_step(body, steps)
         return step
 
-    async def to_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def to_thread[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Like asyncio.to_thread(), for a function that calls the service and reserves nothing."""
         size = estimate_unbatched_bytes((args, kwargs))
         # Such calls are not counted by key, so they never go to the pool for hot keys.
@@ -119,13 +116,13 @@ class AsyncCore:
             future.add_done_callback(lambda _: steps.close())
             raise
 
-    def _submit(self, body: Json, call: Callable[[], T]) -> Future[T]:
+    def _submit[T](self, body: Json, call: Callable[[], T]) -> Future[T]:
         """Start `call` in the pool for the keys of `body`."""
         keys = keys_of(requests_in(body))
         is_hot = self._pools.enter(keys)
         return self._pools.submit(call, estimate_unbatched_bytes(body), [keys], is_hot=is_hot)
 
-    async def _result_or_abandon(self, future: Future[T] | asyncio.Future[T]) -> T:
+    async def _result_or_abandon[T](self, future: Future[T] | asyncio.Future[T]) -> T:
         """Await a call. If the task is cancelled, abandon the reservation that the call returns, now or later."""
         try:
             return await asyncio.wrap_future(future)

@@ -11,7 +11,7 @@ import copy
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from functools import partial
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from .._errors import TidegateError
 from .._requests import Json
@@ -25,10 +25,8 @@ from .call_pool import CallPools, estimate_bytes
 MAX_CALLS = MAX_IN_FLIGHT // 2
 MAX_BATCHED_CALL_BYTES = MAX_BYTES // MAX_CALLS
 
-T = TypeVar("T")
 
-
-class BatchedCall(ABC, Generic[T]):
+class BatchedCall[T](ABC):
     """A call of the running task, whose result has the type T."""
 
     def __init__(self, method: str, requests: list[Json], encoded: str, granted_by: str | None = None) -> None:
@@ -66,7 +64,7 @@ class Batcher:
         self._pools = pools
         self._calls_by_group: dict[Group, list[Call]] = {}
 
-    def add(self, call: BatchedCall[T]) -> asyncio.Future[T]:
+    def add[T](self, call: BatchedCall[T]) -> asyncio.Future[T]:
         """Add a call to the batch of the current tick. Lists of requests and large calls are sent alone."""
         if len(call.requests) > 1 or len(call.encoded) > MAX_BATCHED_CALL_BYTES:
             self._flush([call])
@@ -154,7 +152,7 @@ def _raise(error: Exception) -> NoReturn:
     raise copy.copy(error) if isinstance(error, TidegateError) else error
 
 
-def _outcome_of(call: BatchedCall[T], receive: Receive) -> T | Exception:
+def _outcome_of[T](call: BatchedCall[T], receive: Receive) -> T | Exception:
     """Finish a call. An error is a value here, because it must not affect the other calls of its batch."""
     try:
         return call.finish(receive)

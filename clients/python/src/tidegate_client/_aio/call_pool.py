@@ -10,13 +10,11 @@ from collections import deque
 from collections.abc import Callable, Hashable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from .._transport.call_queue import MAX_IN_FLIGHT
 from .._transport.hot_keys import HotKeys
 from .._transport.queue_time import MAX_QUEUE_SECONDS, queued
-
-T = TypeVar("T")
 
 MAX_QUEUED_BYTES = 128 * 2**20
 CALL_OVERHEAD_BYTES = 768
@@ -55,7 +53,9 @@ class CallPools:
         """Count a call as open, and return whether its keys are hot."""
         return self._hot_keys.enter(keys)
 
-    def submit(self, work: Callable[[], T], size: int, keys_of_calls: Sequence[Hashable], *, is_hot: bool) -> Future[T]:
+    def submit[T](
+        self, work: Callable[[], T], size: int, keys_of_calls: Sequence[Hashable], *, is_hot: bool
+    ) -> Future[T]:
         """Queue the work that sends some open calls, and stop counting them when it ends."""
         pool = self._hot if is_hot else self.normal
         future = pool.submit_or_shed(work, size)
@@ -64,7 +64,7 @@ class CallPools:
 
 
 @dataclass(slots=True)
-class _WorkItem(Generic[T]):
+class _WorkItem[T]:
     work: Callable[[], T]
     future: Future[T]
     queued_at: float
@@ -87,11 +87,11 @@ class CallPool:
         self._waiting: deque[_WorkItem[Any]] = deque()
         self._bytes = 0
 
-    def submit_in_order(self, work: Callable[[], T]) -> Future[T]:
+    def submit_in_order[T](self, work: Callable[[], T]) -> Future[T]:
         """Queue work that is never shed. It starts in FIFO order."""
         return self._executor.submit(_run_queued, work, time.monotonic())
 
-    def submit_or_shed(self, work: Callable[[], T], size: int) -> Future[T]:
+    def submit_or_shed[T](self, work: Callable[[], T], size: int) -> Future[T]:
         """Queue work that takes `size` bytes of memory. If there is no room, its call ends at once as overload."""
         future: Future[T] = Future()
         if self._bytes + size > MAX_QUEUED_BYTES:
@@ -120,7 +120,7 @@ class CallPool:
             self._bytes -= size
 
 
-def _run_queued(work: Callable[[], T], queued_at: float) -> T:
+def _run_queued[T](work: Callable[[], T], queued_at: float) -> T:
     """Run `work`, and tell the transport since when its call has been waiting."""
     queued.since = queued_at
     try:

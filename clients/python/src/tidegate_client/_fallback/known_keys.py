@@ -11,7 +11,6 @@ import threading
 import time
 from collections import OrderedDict
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from .._catalog import NO_PLAN, Catalog, Limit
 from .._requests import MAX_UNITS, Cost, Json, cost_of
@@ -25,8 +24,6 @@ MAX_RAISED_KEYS = 100_000
 BLOCKED = "blocked"
 """The `limit_name` of a blocked key, whose `limit` is 0."""
 UNCOUNTED_SOURCES = "fail-open", "fail-closed", "overload"
-
-Value = TypeVar("Value")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -195,7 +192,7 @@ def _hash_choice(request: Json) -> int:
     return hash((request.get("plan"), repr(request.get("limits"))))
 
 
-def _set_newest(table: OrderedDict[int, Value], key: int, value: Value, max_size: int) -> None:
+def _set_newest[Value](table: OrderedDict[int, Value], key: int, value: Value, max_size: int) -> None:
     table[key] = value
     table.move_to_end(key)
     if len(table) > max_size:

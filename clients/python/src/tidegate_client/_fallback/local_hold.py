@@ -46,7 +46,7 @@ class LocalHold:
         self._lock = lock
         self._charges_by_request: list[list[Charge]] = []
 
-    def __deepcopy__(self, memo: dict[int, object]) -> "LocalHold":
+    def __deepcopy__(self, memo: dict[int, object]) -> LocalHold:
         """Let a copy of a decision, as from `dataclasses.asdict()`, refer to the same buckets."""
         return self
 

@@ -5,7 +5,7 @@ A middleware first builds the call to the service, which runs the application's 
 
 from collections.abc import MutableMapping, Sequence
 from dataclasses import replace
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from .._client import Client, runtime_of
 from .._requests import Cost, Json, Key, Limits, build_body
@@ -14,8 +14,6 @@ from .address_keys import AddressKeys
 from .options import FromRequest, OptionFunctions
 from .origin import Origin
 
-R = TypeVar("R")
-
 Environ = MutableMapping[str, Any]
 """The WSGI environ or the ASGI scope of a request. All middlewares on its path share it."""
 
@@ -23,7 +21,7 @@ PAID_CALLS = "tidegate.paid_calls"
 """The entry of the environ with the calls that the service has allowed for this request, and their decisions."""
 
 
-class Guard(Generic[R]):
+class Guard[R]:
     """Applies the options of one middleware to requests of the type R."""
 
     def __init__(

@@ -2,19 +2,17 @@
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from inspect import isawaitable, iscoroutinefunction
-from typing import Any, Generic, Required, TypedDict, TypeVar
+from typing import Any, Required, TypedDict
 
 from .._requests import Cost, Json, Key, Limits
 
-T = TypeVar("T")
-R = TypeVar("R")
-FromRequest = Callable[[R], T | Awaitable[T]]
+type FromRequest[R, T] = Callable[[R], T | Awaitable[T]]
 
 FIELD_OPTIONS = "key", "cost", "plan", "limits"
 FUNCTION_OPTIONS = *FIELD_OPTIONS, "skip"
 
 
-class Options(TypedDict, Generic[R], total=False):
+class Options[R](TypedDict, total=False):
     """The options of a middleware.
 
     Functions receive the request: an ASGI scope, a WSGI environ, or the framework's request. They may be async, except
@@ -36,7 +34,7 @@ class Options(TypedDict, Generic[R], total=False):
     ipv6_prefix: int
 
 
-class OptionFunctions(Generic[R]):
+class OptionFunctions[R]:
     """Calls the FUNCTION_OPTIONS of a middleware with requests of the type R."""
 
     def __init__(self, **functions: Callable[[R], object]) -> None:

@@ -73,7 +73,7 @@ class Circuit:
         """End the probes for good. It takes no lock, so a signal handler or the garbage collector may call it."""
         self._is_stopped = True
 
-    def _probe_during(self, outage: "_Outage") -> None:
+    def _probe_during(self, outage: _Outage) -> None:
         while not outage.ended.wait(PROBE_PAUSE_SECONDS):
             # Under gevent, this thread is a greenlet and survives a fork. It must not use the parent's connections.
             if self._is_stopped or os.getpid() != self._pid:

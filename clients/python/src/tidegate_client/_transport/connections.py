@@ -148,7 +148,7 @@ def _is_still_open(sock: socket.socket) -> bool:
     try:
         sock.settimeout(0)
         sock.recv(1)
-    except (BlockingIOError, ssl.SSLWantReadError):
+    except BlockingIOError, ssl.SSLWantReadError:
         return True
     except OSError:
         pass

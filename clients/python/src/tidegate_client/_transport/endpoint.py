@@ -12,7 +12,7 @@ from .connections import Connections
 class Endpoint:
     """Records the health of one URL."""
 
-    def __init__(self, url: str, connections: Connections, timeout: float, probe: Callable[["Endpoint"], None]) -> None:
+    def __init__(self, url: str, connections: Connections, timeout: float, probe: Callable[[Endpoint], None]) -> None:
         """`probe` must be a bound method. It is called in the background while the circuit is open."""
         self.url = url
         self.connections = connections

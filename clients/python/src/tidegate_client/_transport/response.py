@@ -51,7 +51,7 @@ def _is_complete_ok_response(head: bytes, body: bytes) -> bool:
     return has_whole_body and not may_be_chunked_or_close
 
 
-def _parse_with_http_client(reader: "Reader") -> Response:
+def _parse_with_http_client(reader: Reader) -> Response:
     # Of a socket, HTTPResponse uses only makefile().
     with HTTPResponse(reader) as response:  # type: ignore[arg-type]
         response.begin()
@@ -74,7 +74,7 @@ def _receive(sock: socket.socket, deadline: Deadline, size: int) -> bytes:
     try:
         sock.settimeout(0)
         return sock.recv(size)
-    except (BlockingIOError, ssl.SSLWantReadError):
+    except BlockingIOError, ssl.SSLWantReadError:
         raise TimeoutError("no answer within the timeout") from None
 
 

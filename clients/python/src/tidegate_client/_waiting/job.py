@@ -137,7 +137,7 @@ class Job:
         # In an outage, the fallback answers instead, and may take units as for any other call.
         self._abandon(reply.decision)
 
-    def _wait_for_planned_call(self) -> Generator[float, None, None]:
+    def _wait_for_planned_call(self) -> Generator[float]:
         """Hold back an early call to a distant service, because it would only be denied."""
         while queue := self._queues.queue_of(self._waiter):
             delay = queue.delay_before_call(self._waiter)

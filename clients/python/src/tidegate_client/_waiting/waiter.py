@@ -31,7 +31,7 @@ class Waiter:
         """The queue that it is in now."""
         self.final_denial: Decision | None = None
 
-    def __lt__(self, other: "Waiter") -> bool:
+    def __lt__(self, other: Waiter) -> bool:
         return self.arrival < other.arrival
 
     def index_in(self, queue_name: QueueName) -> int:
