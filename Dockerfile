@@ -11,7 +11,7 @@
 # For the dashboard, add -p 127.0.0.1:8082:8082, and open the link from `docker exec CONTAINER tidegate token show`.
 # To keep that token, and the counts and changes without a Redis, add -v tidegate:/var/lib/tidegate.
 
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends binutils
 WORKDIR /src
 COPY . .

@@ -52,8 +52,11 @@ install -D -m 755 <(echo '#!/usr/bin/node /usr/bin/tidegate') "$root/bin/ratelim
 
 # Node has its own time zones and certificate authorities. DNS needs no library but libc.
 strip -o "$root/usr/bin/node" node_modules/node/bin/node
-ldd node_modules/node/bin/node | grep -o '/[^ ]*' | xargs cp --parents --dereference -t "$root"
-cp --parents --dereference -t "$root" /usr/share/doc/{libc6,libgcc-s1,libstdc++6}/copyright
+# The loader keeps its path. The image has no ld.so.cache, so the libraries go into a folder that it always searches.
+libraries=$(ldd node_modules/node/bin/node)
+awk '$1 ~ /^\// { print $1 }' <<< "$libraries" | xargs cp --parents --dereference -t "$root"
+awk '$2 == "=>" { print $3 }' <<< "$libraries" | xargs install -D -t "$root/usr/lib"
+cp --parents --dereference -t "$root" /usr/share/doc/{libatomic1,libc6,libgcc-s1,libstdc++6}/copyright
 # `npm install` deletes the package that has the licence of Node; `npm rebuild` brings it back.
 compgen -G 'node_modules/node/node_modules/node-linux-*/LICENSE' > /dev/null || npm rebuild node --silent
 install -D -m 644 node_modules/node/node_modules/node-linux-*/LICENSE "$root/usr/share/doc/node/copyright"

@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 180
     container:
       # The tests download Debian's packages. Ubuntu has Chromium only as a snap.
-      image: node:24-bookworm
+      image: node:26-bookworm
       # Some tests start containers of their own.
       options: --init --privileged
     steps:
@@ -34,7 +34,14 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
-          apt-get install --yes --no-install-recommends default-jdk-headless maven python3-pip systemd
+          apt-get install --yes --no-install-recommends maven systemd
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: actions/setup-go@v6
         with:
           go-version: stable

@@ -100,7 +100,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - id: install
         run: npm ci && npm run build
       - id: packages

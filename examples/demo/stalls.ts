@@ -31,7 +31,6 @@ export function watchStalls(
 }
 
 function usedProcessorMs(): number {
-  // Node 22.18 has only the time of all threads, which hides some stalls.
-  const { user, system } = process.threadCpuUsage?.() ?? process.cpuUsage();
+  const { user, system } = process.threadCpuUsage();
   return (user + system) / 1_000;
 }

@@ -12,7 +12,7 @@ const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.21.
 const BOTTLENECK = "bottleneck@2.19.5";
 const HONO_LIMITER = "hono-rate-limiter@0.5.4";
 const UPSTASH_CLIENT = "@upstash/redis@1.41.1";
-const UPSTASH_LIMITER = "@upstash/ratelimit@2.2.3";
+const UPSTASH_LIMITER = "@upstash/ratelimit@2.2.4";
 const ESBUILD = "esbuild@0.28.2";
 
 /** Installs each program that this machine can install. The rate limiters also get their `version`. */

@@ -12,7 +12,7 @@ const PINNED = join(
   "node_modules/node/bin",
   process.platform === "win32" ? "node.exe" : "node",
 );
-const OLDEST = [22, 18];
+const OLDEST_MAJOR = 26;
 
 /** Returns the path of the pinned Node or, if that is missing, of this one. Ends the process if that is too old. */
 export function pinnedNode() {
@@ -21,7 +21,7 @@ export function pinnedNode() {
 
   console.error(
     [
-      `Tidegate needs Node ${OLDEST.join(".")} or newer, and this is Node ${process.versions.node}.`,
+      `Tidegate needs Node ${OLDEST_MAJOR} or newer, and this is Node ${process.versions.node}.`,
       `The npm package "node", which brings its own, has none for ${process.platform}-${process.arch}, or its`,
       "install script was not allowed to run (npm's ignore-scripts). Install a newer Node from https://nodejs.org.",
     ].join("\n"),
@@ -29,9 +29,7 @@ export function pinnedNode() {
   process.exit(1);
 }
 
-/** Returns whether this version, for example "20.11.1", can run TypeScript without a build. */
+/** Returns whether this version, for example "20.11.1", can run the service and the tests. */
 export function isNewEnough(version) {
-  const [major, minor] = version.split(".").map(Number);
-  if (major === 23) return minor >= 6;
-  return major > OLDEST[0] || (major === OLDEST[0] && minor >= OLDEST[1]);
+  return Number.parseInt(version, 10) >= OLDEST_MAJOR;
 }

@@ -2,7 +2,7 @@
 // Starts the command: the compiled one where it is installed, the source in the repository. It must parse on Node
 // versions that are too old for the rest, so that they say so: no static imports, no syntax newer than ES2020.
 
-const NEEDED = [22, 18];
+const NEEDED_MAJOR = 26;
 
 start().catch((error) => {
   console.error(error);
@@ -27,20 +27,19 @@ function resolveSource(specifier, context, next) {
     const url = new URL(specifier, context.parentURL).href;
     return { url, format: "module-typescript", shortCircuit: true };
   }
-  // Only for our packages: in Node 22.18, require() fails on conditions that a hook has replaced.
+  // Only our packages have this condition.
   return specifier.startsWith("tidegate")
     ? next(specifier, { ...context, conditions: [...context.conditions, "@tidegate/source"] })
     : next(specifier, context);
 }
 
 function checkVersion(fromSource) {
-  const [major, minor] = process.versions.node.split(".").map(Number);
-  if (major > NEEDED[0] || (major === NEEDED[0] && minor >= NEEDED[1])) return;
+  if (Number.parseInt(process.versions.node, 10) >= NEEDED_MAJOR) return;
   const remedy = fromSource
     ? "In this repository, `npm start` and `npm run tidegate` use one that fits."
     : "Install a newer one from https://nodejs.org.";
   console.error(
-    `tidegate needs Node.js ${NEEDED.join(".")} or later, and this is ${process.versions.node} ` +
+    `tidegate needs Node.js ${NEEDED_MAJOR} or later, and this is ${process.versions.node} ` +
       `(${process.execPath}).\n${remedy}`,
   );
   process.exit(2);

@@ -33,7 +33,7 @@ const SDKS: Record<string, Post> = {
     }).customers.create({ name: MARKER }),
   "@notionhq/client@5.26.0": ({ Client }, baseUrl, fetch) =>
     new Client({ baseUrl, fetch, retry: false }).search({ query: MARKER }),
-  "@slack/web-api@8.8.0": ({ WebClient }, slackApiUrl, fetch) =>
+  "@slack/web-api@8.10.0": ({ WebClient }, slackApiUrl, fetch) =>
     new WebClient("key", { slackApiUrl, fetch, rejectRateLimitedCalls: true }).chat.postMessage({
       channel: "c",
       text: MARKER,
@@ -42,11 +42,11 @@ const SDKS: Record<string, Post> = {
     new REST({ api, makeRequest, rejectOnRateLimit: () => true })
       .setToken("key")
       .post("/channels/1/messages", { body: { content: MARKER } }),
-  "ky@2.2.0": (ky, url, fetch) => ky.default(url, { ...POST, fetch, timeout: false }).json(),
+  "ky@2.3.0": (ky, url, fetch) => ky.default(url, { ...POST, fetch, timeout: false }).json(),
   "axios@1.23.0": (axios, url, fetch) =>
     axios.post(url, MARKER, { adapter: "fetch", env: { fetch } }),
   "ofetch@1.5.1": ({ createFetch }, url, fetch) => createFetch({ fetch })(url, POST),
-  "gaxios@8.4.0": ({ request }, url, fetchImplementation) =>
+  "gaxios@8.4.1": ({ request }, url, fetchImplementation) =>
     request({ url, ...POST, fetchImplementation }),
   "@google/genai@3.12.0": ({ GoogleGenAI }, baseUrl, fetch) =>
     new GoogleGenAI({ apiKey: "key", httpOptions: { baseUrl, fetch } }).models.generateContent({
@@ -59,7 +59,7 @@ const SDKS: Record<string, Post> = {
       max_tokens: 1,
       messages: [],
     }),
-  "@shopify/admin-api-client@2.0.0": async ({ createAdminApiClient }, url, fetch) => {
+  "@shopify/admin-api-client@2.0.1": async ({ createAdminApiClient }, url, fetch) => {
     const { errors } = await createAdminApiClient({
       storeDomain: "shop.example.com",
       apiVersion: "unstable",
@@ -77,7 +77,7 @@ const SDKS: Record<string, Post> = {
     new GraphQLClient(url, { fetch }).request(`{ ${MARKER} }`),
 };
 const FETCHES = ["undici@8.14.1", "node-fetch@3.3.2", "cross-fetch@4.1.0"];
-const FORM_DATA = "form-data@4.0.4";
+const FORM_DATA = "form-data@4.0.7";
 
 interface ApiOptions extends Partial<LimitFetchOptions> {
   /** How many calls the API answers with 429 before it accepts one. */

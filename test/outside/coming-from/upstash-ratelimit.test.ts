@@ -24,7 +24,7 @@ import { afterAll, beforeAll, beforeEach, test, vi } from "vitest";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 
 const wrapper = await importWrapper("docs/coming-from/upstash-ratelimit.md");
-const require = usePackages("@upstash/ratelimit@2.2.3", "@upstash/redis@1.41.1");
+const require = usePackages("@upstash/ratelimit@2.2.4", "@upstash/redis@1.41.1");
 // These two rows have no test, because they need servers of Upstash.
 const row = rowsOf("docs/coming-from/upstash-ratelimit.md", [
   "`MultiRegionRatelimit`",

@@ -16,10 +16,10 @@ import {
 /** Loads these packages, which are no dependencies of the repository. */
 export const require = usePackages(
   "ollama@0.6.4",
-  "@langchain/core@1.5.1",
+  "@langchain/core@1.5.7",
   "@langchain/ollama@1.3.1",
-  "@langchain/openai@1.8.5",
-  "@ai-sdk/openai-compatible@3.0.103",
+  "@langchain/openai@1.9.1",
+  "@ai-sdk/openai-compatible@3.0.112",
 );
 
 interface LangChainModel {

@@ -151,7 +151,7 @@ test("each call of five libraries of Python passes, and pays the count of llama.
 
 test("so does each call of the Agents SDK for JavaScript", async (context) => {
   const folder = temporaryFolder("gateway");
-  const packages = ["@openai/agents@0.20.0", "zod@4.6.7"];
+  const packages = ["@openai/agents@0.20.0", "zod@4.7.4"];
   await promisify(execFile)("npm", ["install", "--prefix", folder, "--no-audit", ...packages]);
   copyFileSync(join(import.meta.dirname, "gateway-calls.mjs"), join(folder, "calls.mjs"));
 

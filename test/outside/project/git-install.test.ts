@@ -61,7 +61,7 @@ describe("an install from the git URL", { tags: "release" }, () => {
 
     await assert.rejects(
       application.run("node --import ./old-node.mjs node_modules/.bin/tidegate serve"),
-      /tidegate needs Node\.js 22\.18 or later, and this is 20\.20\.0.*\nInstall a newer one/,
+      /tidegate needs Node\.js 26 or later, and this is 20\.20\.0.*\nInstall a newer one/,
     );
   });
 

@@ -27,7 +27,7 @@ import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
-const LIBRARIES = ["@upstash/redis@1.41.1", "@valkey/valkey-glide@2.5.3", "@types/bun@1.4.5"];
+const LIBRARIES = ["@upstash/redis@1.41.1", "@valkey/valkey-glide@2.6.2", "@types/bun@1.5.0"];
 const [UPSTASH, BUN_STORE, GLIDE_STORE] = codeBlocks("docs/reference/stores.md")
   .filter(({ flags }) => "test" in flags)
   .map(({ code }) => code) as [string, string, string];

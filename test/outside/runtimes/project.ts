@@ -14,7 +14,7 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { watchServer } from "./server-log.ts";
 
 export const BUN = "bun@1.5.0";
-export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];
+export const WORKERD = ["workerd@1.20270101.1", "esbuild@0.28.2"];
 
 export const project = temporaryFolder("runtimes");
 /** The environment of all programs in the project. Tests add variables to it. */

@@ -15,22 +15,22 @@ import { startTidegate, type TidegateProcess } from "tidegate-test-support/tideg
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
-const PROGRAMS = ["node@20.16.0", BUN, "deno@2.9.6", ...WORKERD];
+const PROGRAMS = ["node@20.16.0", BUN, "deno@2.9.10", ...WORKERD];
 const LIBRARIES = [
   "jest@30.5.2",
   "jest-environment-jsdom@30.5.2",
   "vitest@5.1.2",
-  "ts-jest@29.4.15",
-  "@types/jest@30.0.0",
+  "ts-jest@29.4.16",
+  "@types/jest@30.0.1",
   "typescript@6.0.3",
   "hono@4.13.27",
   "express@5.3.0",
   "supertest@7.3.2",
   "ioredis@6.2.0",
-  "@nestjs/common@12.7.2",
-  "@nestjs/core@12.7.0",
-  "@nestjs/platform-express@12.6.3",
-  "@nestjs/testing@12.6.3",
+  "@nestjs/common@12.9.0",
+  "@nestjs/core@12.9.0",
+  "@nestjs/platform-express@12.9.0",
+  "@nestjs/testing@12.9.0",
 ];
 
 const JEST = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];

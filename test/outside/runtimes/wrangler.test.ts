@@ -8,7 +8,7 @@ import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { bin, env, install, project, run, serve } from "./project.ts";
 
-const WRANGLER = "wrangler@4.173.1";
+const WRANGLER = "wrangler@4.178.0";
 
 Object.assign(env, { WRANGLER_SEND_METRICS: "false", XDG_CONFIG_HOME: project });
 

@@ -27,7 +27,7 @@ await build({ ssr: { noExternal: true }, build: { ssr: "application.mjs", outDir
 /** Each script writes out/application.mjs. */
 const BUILD_SCRIPTS = {
   "@vercel/nft@0.30.4": TRACE,
-  "@vercel/nft@1.11.23": TRACE,
+  "@vercel/nft@1.11.36": TRACE,
   "vite@7.3.8": BUNDLE_WITH_VITE,
 };
 

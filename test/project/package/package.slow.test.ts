@@ -26,7 +26,7 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 const fixtures = join(root, "test", "project", "package", "consumer");
 const consumer = temporaryFolder("package");
 /** Only this test uses them, so they are no packages of the repository. */
-const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
+const BUNDLERS = ["esbuild@0.28.2", "rollup@5.2.1"];
 /** The most files in a tarball, by the folder of its package. */
 const MAX_FILES: Record<string, number> = { tidegate: 470, server: 300 };
 const DEFAULT_MAX_FILES = 20;

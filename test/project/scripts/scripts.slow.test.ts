@@ -65,9 +65,9 @@ describe("the entries of a lock file", () => {
   });
 });
 
-test("accepts each Node that strips types", () => {
-  const versions = ["18.20.0", "20.19.0", "22.17.9", "22.18.0", "23.5.0", "23.6.0", "24.21.0"];
-  assert.deepEqual(versions.filter(isNewEnough), ["22.18.0", "23.6.0", "24.21.0"]);
+test("accepts Node 26 and later", () => {
+  const versions = ["18.20.0", "20.19.0", "22.18.0", "24.21.0", "25.9.0", "26.0.0", "27.1.0"];
+  assert.deepEqual(versions.filter(isNewEnough), ["26.0.0", "27.1.0"]);
 });
 
 test("the scripts that npm starts use nothing that Node 20 lacks", () => {

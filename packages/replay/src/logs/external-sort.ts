@@ -3,7 +3,7 @@
 // A row for each request would take longer than reading the log. So a row has the requests of a few seconds, and only
 // those are sorted in memory.
 
-import type { DatabaseSync } from "node:sqlite";
+import { DatabaseSync } from "node:sqlite";
 import { messageOf } from "tidegate/internal/platform";
 
 export interface Entry {
@@ -122,8 +122,7 @@ function isSorted(numbers: Float64Array): boolean {
 
 /** A database without a name is a file that the system frees when the process ends, even after a crash. */
 function openTemporaryDatabase(): DatabaseSync {
-  // Node 22 prints a warning when this module loads, which a small log is spared.
-  const database = new (process.getBuiltinModule("node:sqlite").DatabaseSync)("");
+  const database = new DatabaseSync("");
   // Nothing has to last, so the one transaction is never committed.
   database.exec(`
     PRAGMA journal_mode = OFF;

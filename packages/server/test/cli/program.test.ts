@@ -63,16 +63,13 @@ for (const { name, args, expected } of MISTAKES) {
 
 test("an old Node.js gets an error with the required version before other code loads", async () => {
   // Node.js imports this code before the command.
-  const fakeOldVersion = "Object.defineProperty(process.versions, 'node', { value: '22.17.1' })";
+  const fakeOldVersion = "Object.defineProperty(process.versions, 'node', { value: '25.9.0' })";
   const outcome = await execute(["--version"], {
     nodeOptions: ["--import", `data:text/javascript,${encodeURIComponent(fakeOldVersion)}`],
   });
 
   assert.equal(outcome.code, 2);
-  assert.match(
-    outcome.stderr,
-    /^tidegate needs Node\.js 22\.18 or later, and this is 22\.17\.1 \(/,
-  );
+  assert.match(outcome.stderr, /^tidegate needs Node\.js 26 or later, and this is 25\.9\.0 \(/);
 });
 
 test("a group lists its commands, instead of suggesting the opposite one", async () => {

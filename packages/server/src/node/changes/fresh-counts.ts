@@ -8,7 +8,6 @@ import {
   keptCounts,
   writtenLimits,
 } from "tidegate/internal/options";
-import { groupBy } from "tidegate/internal/platform";
 import {
   type Change,
   type LivePolicies,
@@ -75,7 +74,7 @@ export function warnOfPolicy(
 
 /** Returns the new limits that start with an empty count. Each unit, such as tokens, is compared by itself. */
 function findFresh(before: readonly Limit[], after: readonly Limit[]): Limit[] {
-  return [...groupBy(after, ({ unit }) => unit)].flatMap(([unit, newLimits]) => {
+  return [...Map.groupBy(after, ({ unit }) => unit)].flatMap(([unit, newLimits]) => {
     const oldLimits = before.filter((limit) => limit.unit === unit);
     if (oldLimits.length === 0) return [];
 

@@ -15,7 +15,7 @@ export class DatabaseThread {
 
   /** @param onReply receives each reply before its call settles. */
   constructor(onReply: (reply: Reply) => void) {
-    this.#worker = startWorker(WORKER, { execArgv: ["--disable-warning=ExperimentalWarning"] });
+    this.#worker = startWorker(WORKER);
     this.#worker.on("message", (reply: Reply) => {
       onReply(reply);
       this.#settleOldest(reply);
