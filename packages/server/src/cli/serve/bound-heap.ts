@@ -8,7 +8,7 @@
 // V8 reads --max-semi-space-size only at its start. The two flags that are set here are read at each collection.
 
 import { PerformanceObserver } from "node:perf_hooks";
-import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
+import { getHeapSpaceStatistics, type HeapSpaceInfo, setFlagsFromString } from "node:v8";
 
 /** Both halves together, as with --max-semi-space-size=4. */
 const MAX_YOUNG_BYTES = 8 * 2 ** 20;
@@ -37,7 +37,7 @@ export function boundHeap(nodeOptions: string): HeapBounds {
 
   // Compiled code is cached for one set of flags, so an early change would slow the start by a sixth.
   new PerformanceObserver(() => {
-    if (currentFlags !== undefined || sizeOf("new_space") > MAX_YOUNG_BYTES) apply();
+    if (currentFlags !== undefined || measureYoungBytes() > MAX_YOUNG_BYTES) apply();
   }).observe({ type: "gc" });
 
   return { apply };
@@ -45,13 +45,19 @@ export function boundHeap(nodeOptions: string): HeapBounds {
 
 function chooseFlags(): string {
   // The young generation doubles in each step, and shrinks when the service is idle.
-  const youngFactor = sizeOf("new_space") > MAX_YOUNG_BYTES / 2 ? 1 : 2;
+  const youngFactor = measureYoungBytes() > MAX_YOUNG_BYTES / 2 ? 1 : 2;
 
-  const percent = Math.round((100 * OLD_GROWTH_BYTES) / sizeOf("old_space"));
+  const percent = Math.round((100 * OLD_GROWTH_BYTES) / findSpace("old_space").space_size);
   const oldPercent = Math.min(Math.max(percent, MIN_OLD_GROWTH_PERCENT), MAX_OLD_GROWTH_PERCENT);
   return `--semi-space-growth-factor=${youngFactor} --heap-growing-percent=${oldPercent}`;
 }
 
-function sizeOf(name: "new_space" | "old_space"): number {
-  return getHeapSpaceStatistics().find((space) => space.space_name === name)?.space_size ?? 0;
+/** The capacity of both halves. `space_size` has only the pages that are in use, so it lags behind. */
+function measureYoungBytes(): number {
+  const { space_used_size, space_available_size } = findSpace("new_space");
+  return 2 * (space_used_size + space_available_size);
+}
+
+function findSpace(name: "new_space" | "old_space"): HeapSpaceInfo {
+  return getHeapSpaceStatistics().find((space) => space.space_name === name)!;
 }

@@ -8,7 +8,7 @@ import { test } from "vitest";
 const MODULE = new URL("../../../src/cli/serve/bound-heap.ts", import.meta.url).href;
 
 /**
- * Returns the size of the young generation in MiB, while a million objects are created and kept. It is the median of
+ * Returns the capacity of the young generation in MiB, while four million objects are created and kept. It is the median of
  * the second half of the run, because V8 exceeds any bound for a moment while it marks the old generation.
  */
 async function youngMiB(nodeOptions: string, phase: "starting" | "serving"): Promise<number> {
@@ -19,12 +19,13 @@ async function youngMiB(nodeOptions: string, phase: "starting" | "serving"): Pro
     if (${phase === "serving"}) bounds.apply();
     const kept = [];
     const sizes = [];
-    while (kept.length < 200) {
+    while (kept.length < 800) {
       kept.push(Array.from({ length: 5_000 }, (_, index) => ({ index, list: [index] })));
       await new Promise(setImmediate);
-      sizes.push(getHeapSpaceStatistics().find((space) => space.space_name === "new_space").space_size);
+      const half = getHeapSpaceStatistics().find((space) => space.space_name === "new_space");
+      sizes.push(2 * (half.space_used_size + half.space_available_size));
     }
-    console.log(sizes.slice(100).sort((a, b) => a - b)[50] / 2 ** 20);`;
+    console.log(sizes.slice(400).sort((a, b) => a - b)[200] / 2 ** 20);`;
   const args = ["--max-semi-space-size=64", "--input-type=module", "--eval", program];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args);
   assert.doesNotMatch(stderr, /flag/);
