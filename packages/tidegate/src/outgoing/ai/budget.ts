@@ -55,6 +55,7 @@ export class Budget {
       return await this.#reserve(request, account, this.#maxWaitMs - pauseMs);
     } catch (error) {
       request.signal?.throwIfAborted();
+      if (error instanceof DeniedCall) return error;
       this.reporter.error(error);
       return new DeniedCall(500, "The rate limiter failed.", null, error);
     }

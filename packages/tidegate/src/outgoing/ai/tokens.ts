@@ -1,5 +1,6 @@
 // Estimates the tokens of a prompt or an answer without the model's tokenizer.
 
+import { DeniedCall } from "./denied-call.ts";
 import type { Json } from "./json.ts";
 import type { TokenUsage } from "./options.ts";
 
@@ -23,7 +24,10 @@ const TOKENS_PER_CHARACTER = 0.25;
 const TOKENS_PER_EAST_ASIAN = 0.8;
 const WORDS_PER_EAST_ASIAN = 0.25;
 
-/** Estimates the input of a request from its JSON, so that tools and schemas count too. */
+/**
+ * Estimates the input of a request from its JSON, so that tools and schemas count too.
+ * @throws DeniedCall if the JSON overflows the stack.
+ */
 export function estimateInput(prompt: unknown, countTokens: (text: string) => number): number {
   let mediaCount = 0;
 
@@ -54,7 +58,13 @@ export function estimateInput(prompt: unknown, countTokens: (text: string) => nu
     return copy;
   }
 
-  const text = JSON.stringify(withoutMedia(prompt));
+  let text: string;
+  try {
+    text = JSON.stringify(withoutMedia(prompt));
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw new DeniedCall(400, "The JSON is nested too deeply.", null);
+  }
   return countTokens(text) + mediaCount * TOKENS_PER_MEDIA;
 }
 
