@@ -40,7 +40,7 @@ export function createClient(target: string): CheckLimit {
     prefix.writeUInt32BE(message.length, 1);
 
     const chunks: Buffer[] = [];
-    const stream = connection.request(headers).on("data", (chunk) => chunks.push(chunk));
+    const stream = connection.request(headers).on("data", (chunk: Buffer) => chunks.push(chunk));
     await once(stream.end(Buffer.concat([prefix, message])), "end");
 
     if (chunks.length === 0) throw new Error("the service has answered with an error status");

@@ -44,7 +44,7 @@ describe("a fault proxy", () => {
   /** Sends each piece back twice. */
   const echo = createServer((socket) => {
     socket.on("error", () => {});
-    socket.on("data", (piece) => socket.write(Buffer.concat([piece, piece])));
+    socket.on("data", (piece: Buffer) => socket.write(Buffer.concat([piece, piece])));
   });
   const clock = createManualClock();
   const timer = createManualTimer(clock);

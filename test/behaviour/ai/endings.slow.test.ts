@@ -46,10 +46,8 @@ async function read(client: Client, prompt: string, leave?: "break" | "abort"): 
 
 interface Ending {
   /** Makes the call, and asserts what the client receives. */
-  readonly call: (client: Client, isAiSdk: boolean) => Promise<unknown>;
+  readonly call: (client: Client) => Promise<unknown>;
   readonly charged: "the usage" | "the estimate" | "nothing";
-  /** What is charged with the AI SDK, if that differs. */
-  readonly withAiSdk?: "the usage";
 }
 
 /** Returns a call that streams the answer to `prompt`, and expects its text to match `pattern`. */
@@ -70,13 +68,7 @@ const ENDINGS: Record<string, Ending> = {
   },
   "an error event": { call: expectStream("#error", /^(sea ){6}$/), charged: "the estimate" },
   "the signal aborts": { call: expectStream("#stall", /^sea /, "abort"), charged: "the estimate" },
-  // The AI SDK stays connected, and the provider sends the whole answer.
-  "the loop breaks": {
-    call: (client, isAiSdk) =>
-      expectStream(isAiSdk ? "#pace=1" : "#stall", /^sea $/, "break")(client),
-    charged: "the estimate",
-    withAiSdk: "the usage",
-  },
+  "the loop breaks": { call: expectStream("#stall", /^sea $/, "break"), charged: "the estimate" },
   "an error status": { call: expectStream("#down", /^$/), charged: "nothing" },
 };
 
@@ -166,12 +158,11 @@ for (const [name, connect] of Object.entries(CLIENTS)) {
       const route = { connect, isGateway };
       const isAiSdk = name.startsWith("AI SDK");
 
-      for (const [ending, row] of Object.entries(ENDINGS)) {
-        const charged = (isAiSdk && row.withAiSdk) || row.charged;
+      for (const [ending, { call, charged }] of Object.entries(ENDINGS)) {
         it(`${ending}: charges ${charged} once, and releases the permit`, async (t) => {
           const { client, settledIds, inUse } = await setUp(t, route);
 
-          await row.call(client(), isAiSdk);
+          await call(client());
           await eventually(() => assert.equal(settledIds.length, 1), undefined, POLL_MS);
 
           const { calls, streams, tokens, money } = await inUse();

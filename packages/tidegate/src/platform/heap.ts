@@ -12,7 +12,7 @@ const PERCENTAGE_OPTION = /--max[-_]old[-_]space[-_]size[-_]percentage[= ]([\d.]
 
 /**
  * The room for lasting objects. V8 reports only a sum that includes the young generation. By default that part is
- * small, but --max-old-space-size does not reduce it: with a value of 128, Node 24 may report 320 MiB.
+ * small, but --max-old-space-size does not reduce it: with a value of 128, Node 26 may report 224 MiB.
  */
 export const HEAP_BYTES = readHeapBytes();
 

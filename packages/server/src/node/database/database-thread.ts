@@ -11,7 +11,7 @@ export class DatabaseThread {
   /** Oldest first, since the thread replies in order. The thread keeps the process alive only while there are some. */
   readonly #pending: PromiseWithResolvers<unknown>[] = [];
   /** Once this is set, new calls reject with it. */
-  #endReason: Error | undefined;
+  #endReason: unknown;
 
   /** @param onReply receives each reply before its call settles. */
   constructor(onReply: (reply: Reply) => void) {
