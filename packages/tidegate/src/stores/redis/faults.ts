@@ -159,9 +159,12 @@ export function isSlotMoving(reason: string): boolean {
  * Valkey GLIDE's `inflightRequestsLimit`, and of `commandsQueueMaxLength` and `acquireTimeout` in the package `redis`.
  */
 export function isClientFull(reason: string): boolean {
-  return /^(Reached maximum inflight requests|The queue is full|Timeout waiting for a client)/.test(
-    reason,
-  );
+  return [
+    "Reached maximum inflight requests",
+    "Inflight request limit exceeded",
+    "The queue is full",
+    "Timeout waiting for a client",
+  ].some((start) => reason.startsWith(start));
 }
 
 /** Whether Redis rejected a write because it is a replica. Redis 6 reports that inside the script's error. */
