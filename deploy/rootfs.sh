@@ -55,7 +55,7 @@ strip -o "$root/usr/bin/node" node_modules/node/bin/node
 # The loader keeps its path. The image has no ld.so.cache, so the libraries go into a folder that it always searches.
 libraries=$(ldd node_modules/node/bin/node)
 awk '$1 ~ /^\// { print $1 }' <<< "$libraries" | xargs cp --parents --dereference -t "$root"
-awk '$2 == "=>" { print $3 }' <<< "$libraries" | xargs install -D -t "$root/usr/lib"
+awk '$2 == "=>" { print $3 }' <<< "$libraries" | xargs install --strip -D -t "$root/lib"
 cp --parents --dereference -t "$root" /usr/share/doc/{libatomic1,libc6,libgcc-s1,libstdc++6}/copyright
 # `npm install` deletes the package that has the licence of Node; `npm rebuild` brings it back.
 compgen -G 'node_modules/node/node_modules/node-linux-*/LICENSE' > /dev/null || npm rebuild node --silent

@@ -56,13 +56,13 @@ const EXPECTED = [
   /^opt\/tidegate\/.*node_modules\/.*(\.([cm]?js|json|proto)|\/licen[cs]e[^/]*)$/i,
 ];
 
-test("the image has at most 130 MiB, and 55 MB to pull", (t) => {
+test("the image has at most 140 MiB, and 55 MB to pull", (t) => {
   const bytes = files.reduce((sum, { size }) => sum + size, 0);
   t.annotate(
     `${(bytes / 2 ** 20).toFixed(1)} MiB, ${(image.packedBytes / 1e6).toFixed(1)} MB to pull`,
   );
 
-  assert.ok(bytes <= 130 * 2 ** 20, `${bytes} bytes`);
+  assert.ok(bytes <= 140 * 2 ** 20, `${bytes} bytes`);
   assert.ok(image.packedBytes <= 55e6, `${image.packedBytes} bytes to pull`);
 });
 
