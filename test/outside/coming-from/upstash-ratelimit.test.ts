@@ -312,7 +312,7 @@ row(["`ephemeralCache`", "`reason`: `timeout`, `cacheBlock`, `denyList`"], async
 
 row("`timeout`, 5 s by default", async (t) => {
   const { Ratelimit } = require("@upstash/ratelimit");
-  const silent = { evalsha: () => new Promise(() => {}) };
+  const silent = { eval: () => new Promise(() => {}) };
   const original = new Ratelimit({ redis: silent, limiter: Ratelimit.fixedWindow(10, "10 s") });
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
 
