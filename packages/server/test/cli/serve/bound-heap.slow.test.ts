@@ -8,8 +8,8 @@ import { test } from "vitest";
 const MODULE = new URL("../../../src/cli/serve/bound-heap.ts", import.meta.url).href;
 
 /**
- * Returns the capacity of the young generation in MiB, while four million objects are created and kept. It is the median of
- * the second half of the run, because V8 exceeds any bound for a moment while it marks the old generation.
+ * Returns the capacity of the young generation in MiB, while four million objects are created and kept. It is the
+ * median of the second half of the run, because V8 exceeds any bound for a moment while it marks the old generation.
  */
 async function youngMiB(nodeOptions: string, phase: "starting" | "serving"): Promise<number> {
   const program = `
