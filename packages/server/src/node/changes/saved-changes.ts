@@ -59,6 +59,7 @@ interface Checkpoint {
 
 export class SavedChanges {
   readonly #database: Database;
+  readonly #keepsSecret: boolean;
   #checkpoint: Checkpoint | undefined;
   /**
    * The generation of the database that has our rows. If its file is deleted, replaced or damaged, the database starts
@@ -66,8 +67,10 @@ export class SavedChanges {
    */
   #savedGeneration = 0;
 
-  constructor(database: Database) {
+  /** @param options.keepsSecret whether to save a log without changes too, because no Redis has its secret. */
+  constructor(database: Database, { keepsSecret = false } = {}) {
     this.#database = database;
+    this.#keepsSecret = keepsSecret;
   }
 
   /**
@@ -106,6 +109,8 @@ export class SavedChanges {
   async save(log: ChangeLog, pending: readonly Change[] = []): Promise<void> {
     const isEmpty = log.changes.length === 0 && pending.length === 0;
     if (isEmpty && this.#checkpoint === undefined) {
+      // The ids of denials are encrypted with the secret. A disk that fails loses no change here, and is tried again.
+      if (this.#keepsSecret) await this.#write(log, pending).catch(() => undefined);
       return;
     }
 
