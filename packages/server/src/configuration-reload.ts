@@ -6,6 +6,7 @@ import { messageOf } from "tidegate/internal/platform";
 import { type FilePolicy, weighPolicies } from "tidegate-control";
 import { inSlices, nextTick } from "tidegate-control/base";
 import { type FileProblem, formatProblem } from "tidegate-schema";
+import { listFirstNames } from "./base/words.ts";
 import { valueAt } from "./config/settings.ts";
 import { type Configuration, SETTINGS } from "./configuration.ts";
 import { findRejections, RELOADABLE_KEYS } from "./configuration-rejections.ts";
@@ -18,6 +19,8 @@ import type { ServiceNode } from "./node/service-node.ts";
 /** The configuration file after a change: valid, or with its problems. */
 export type Reloaded = {
   readonly file?: string | undefined;
+  /** The files that differ from the load before, such as the `overridesFile` of a policy. */
+  readonly changedFiles?: readonly string[];
   readonly warnings?: readonly string[];
   /** Whether the file has just changed, so that its writer may not have finished. */
   readonly mayBeCut?: boolean;
@@ -44,6 +47,8 @@ export class Reloader {
    * to clear the problem that the wrong file has caused.
    */
   #wasLastReloadApplied = false;
+  /** The files that have changed since `#lastGood`, also in loads that were rejected. */
+  readonly #changedFiles = new Set<string>();
 
   /** @param openFrontends the names of those that have opened at the start. The others need a restart. */
   constructor(node: ServiceNode, configuration: Configuration, openFrontends: readonly string[]) {
@@ -59,14 +64,21 @@ export class Reloader {
    * file is in force already, or it is wrong or cut off. That is then reported as a problem of the node.
    */
   async reload(loaded: Reloaded): Promise<Configuration | undefined> {
+    if (
+      this.#wasLastReloadApplied &&
+      "configuration" in loaded &&
+      loaded.configuration === this.#lastGood
+    ) {
+      return undefined;
+    }
+
+    for (const file of loaded.changedFiles ?? []) this.#changedFiles.add(file);
     if ("problems" in loaded) {
       this.#reject(loaded.problems.slice(0, MAX_PROBLEMS).map(formatProblem));
       return undefined;
     }
 
     const { configuration: next, warnings, mayBeCut } = loaded;
-    if (this.#wasLastReloadApplied && next === this.#lastGood) return undefined;
-
     const rejections = await inSlices(
       findRejections(this.#lastGood, next, mayBeCut),
       this.#node.timers,
@@ -99,10 +111,11 @@ export class Reloader {
 
     this.#node.reloadLog.record({
       node: this.#node.name,
-      file: loaded.file,
+      file: listFirstNames([...this.#changedFiles]) || loaded.file,
       policies: findChangedPolicies(before.policies, policies.listFile()),
       settings: this.#findChangedSettings(before.configuration, next),
     });
+    this.#changedFiles.clear();
     return amended;
   }
 

@@ -5,6 +5,7 @@
 //   1. At once, with `mayBeCut`. The service then rejects it if settings have vanished.
 //   2. When the files have stopped changing, without that flag. This step is dropped if a newer load replaces it.
 
+import { relative } from "node:path";
 import { messageOf } from "tidegate/internal/platform";
 import { createQueue, type Timers } from "tidegate-control/base";
 import type { LoadOptions } from "../../config/find-file.ts";
@@ -19,7 +20,8 @@ type Trigger = "file changed" | "request";
 
 type Apply = (loaded: Reloaded) => unknown;
 /** Receives the files that a load has read, each with its version. */
-type OnFilesRead = (versions: LoadedConfiguration["versions"]) => void;
+type OnFilesRead = (versions: Versions) => void;
+type Versions = LoadedConfiguration["versions"];
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
@@ -39,7 +41,7 @@ export function followFile(
     for (const [path, version] of latest) watched.set(path, version);
   };
 
-  const loader = new Loader(options, watchInstead, apply, heldBytes);
+  const loader = new Loader({ ...options, versions }, watchInstead, apply, heldBytes);
   const stop = watchFiles(
     watched,
     timers,
@@ -59,13 +61,15 @@ class Loader {
 
   /** Undefined until a file is found. From then on, each load asks for that file, and fails if it is missing. */
   #file: LoadOptions["file"];
+  /** The files of the last load. */
+  #versions: Versions;
   /** Set while a load waits in the queue. At most one does, and it runs for the latest trigger. */
   #waitingTrigger: Trigger | undefined;
   /** The latest load, while its files may be half written. */
   #provisional: Reloaded | undefined;
 
   constructor(
-    options: LoadOptions,
+    { versions, ...options }: LoadOptions & { readonly versions: Versions },
     onFilesRead: OnFilesRead,
     apply: Apply,
     heldBytes: () => number,
@@ -75,6 +79,7 @@ class Loader {
     this.#onFilesRead = onFilesRead;
     this.#apply = apply;
     this.#file = options.file;
+    this.#versions = versions;
   }
 
   scheduleLoad(trigger: Trigger): void {
@@ -106,9 +111,13 @@ class Loader {
       file: this.#file,
       heldBytes: this.#heldBytes(),
     });
+    const changedFiles = this.#findChangedFiles(loaded.versions);
     // A load that has run out of memory cannot tell which files it has read.
-    if (loaded.versions.length > 0) this.#onFilesRead(loaded.versions);
-    if ("problems" in loaded) return loaded;
+    if (loaded.versions.length > 0) {
+      this.#versions = loaded.versions;
+      this.#onFilesRead(loaded.versions);
+    }
+    if ("problems" in loaded) return { ...loaded, changedFiles };
 
     // Without a file or the variables of envoyproxy/ratelimit, the service has example policies. These are meant to
     // vanish, so the first file replaces them at once.
@@ -116,7 +125,18 @@ class Loader {
     this.#file = loaded.file;
 
     const configuration = withDataPaths(loaded.configuration, this.#options);
-    return { ...loaded, configuration, mayBeCut: hasJustChanged && !servedExamples };
+    return { ...loaded, configuration, changedFiles, mayBeCut: hasJustChanged && !servedExamples };
+  }
+
+  /** Names the files that differ from the last load. One outside the working directory keeps its full path. */
+  #findChangedFiles(latest: Versions): string[] {
+    const before = new Map(this.#versions);
+    return latest
+      .filter(([path, version]) => before.get(path) !== version)
+      .map(([path]) => {
+        const name = relative(this.#options.directory, path);
+        return name === "" || name.startsWith("..") ? path : name;
+      });
   }
 }
 

@@ -49,6 +49,7 @@ const ROLLOUT_MS = 600_000;
 /** A reload that this node has applied. */
 export interface Reload {
   readonly node: string;
+  /** The names of the files that have changed. */
   readonly file: string | undefined;
   /** The policies that differ, by name. */
   readonly policies: ReadonlyMap<string, Versions>;
