@@ -22,11 +22,23 @@ const PAGE_STEPS = 24;
 
 /** Returns a step for each start, with the policies that are shown, and sentences about missing data. */
 export async function readSteps(
+  node: ServiceNode,
+  recorder: Recorder,
+  page: StepPage,
+  isShown: (policy: string) => boolean,
+): Promise<{ steps: Step[]; gaps: string[] }> {
+  const { steps, gaps, isStoreAnswering } = await sumSteps(node, recorder, page, isShown);
+  if (isStoreAnswering) gaps.push(...(await describeFailedWrites(recorder)));
+  return { steps, gaps };
+}
+
+/** Like readSteps(), but its gaps are only those of this read. That saves a call to the store. */
+export async function sumSteps(
   { control, peerSteps, timers }: ServiceNode,
   recorder: Recorder,
   { stepMs, starts }: StepPage,
   isShown: (policy: string) => boolean,
-): Promise<{ steps: Step[]; gaps: string[] }> {
+): Promise<{ steps: Step[]; gaps: string[]; isStoreAnswering: boolean }> {
   const steps: Step[] = [];
   const gaps: string[] = [];
 
@@ -62,8 +74,7 @@ export async function readSteps(
   for (const name of silentPeers) {
     gaps.push(`Node ${name} does not answer; its history is missing here.`);
   }
-  if (isStoreAnswering) gaps.push(...(await describeFailedWrites(recorder)));
-  return { steps, gaps };
+  return { steps, gaps, isStoreAnswering };
 }
 
 /** Adds up the steps with the same start. The answer of each peer has its steps in the same order, compressed. */

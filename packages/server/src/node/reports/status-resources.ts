@@ -119,7 +119,7 @@ export const serviceStatus = resource("Status", {
   nodes: listOf(nodeStatus),
   unknownNodes: listOf(
     text(),
-    "The names of the nodes that do not report. Their requests are missing from `traffic`.",
+    "The names of the nodes that do not report. Their requests may be missing from `traffic`.",
   ),
   traffic: listOf(policyTraffic, "The traffic of each policy."),
 });

@@ -2,11 +2,12 @@
 // of traffic. The node that is asked adds them up, and explains in sentences why the service is degraded, if it is.
 
 import { messageOf } from "tidegate/internal/platform";
-import { addTallies, digestOf, emptyTally, NO_POLICIES, REPORT_FORMAT } from "tidegate-control";
+import { digestOf, NO_POLICIES, type PolicyTally, REPORT_FORMAT } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import type { NodeReport } from "../cluster/member.ts";
 import type { ServiceNode } from "../service-node.ts";
+import { mergeLastMinute, readLastMinute } from "./last-minute.ts";
 import { describeOutage, type IsShown } from "./outage-words.ts";
 import { showTraffic } from "./show-traffic.ts";
 import {
@@ -31,11 +32,11 @@ interface Reports {
 }
 
 export async function collectStatus(node: ServiceNode): Promise<StatusView> {
-  const collected = await collectReports(node);
+  const [collected, recorded] = await Promise.all([collectReports(node), readLastMinute(node)]);
   const nodes = collected.reports
     .map(({ status }) => keepKnownFields(status))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
-  const traffic = await sumTraffic(node, collected.reports);
+  const traffic = await sumTraffic(node, collected.reports, recorded);
   const nodeProblems = describeNodeProblems(collected, nodes);
 
   // `traffic` has an entry for each policy, even for one without requests.
@@ -83,11 +84,19 @@ export async function collectReports(node: ServiceNode): Promise<Reports> {
   return { reports, unknownNodes, failures };
 }
 
-function sumTraffic(node: ServiceNode, reports: readonly NodeReport[]): Promise<PolicyTraffic[]> {
-  const tallies = reports.flatMap((report) => report.tallies);
-  const byPolicy = Map.groupBy(tallies, (tally) => tally.policy);
+function sumTraffic(
+  node: ServiceNode,
+  reports: readonly NodeReport[],
+  recordedTallies: readonly PolicyTally[],
+): Promise<PolicyTraffic[]> {
+  const byPolicy = (tallies: readonly PolicyTally[]) =>
+    Map.groupBy(tallies, ({ policy }) => policy);
+  const reported = byPolicy(reports.flatMap(({ tallies }) => tallies));
+  const recorded = byPolicy(recordedTallies);
   const steps = mapSteps([...node.control.policies.byName.keys()], (policy) =>
-    showTraffic(addTallies(byPolicy.get(policy) ?? [emptyTally(policy)])),
+    showTraffic(
+      mergeLastMinute(policy, { reported: reported.get(policy), recorded: recorded.get(policy) }),
+    ),
   );
   return inSlices(steps, node.timers);
 }
