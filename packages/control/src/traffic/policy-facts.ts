@@ -1,7 +1,7 @@
 // The properties of a policy that its metrics depend on.
 
 import type { CoordinationName, Limit, OnStoreFailure, PolicyOptions, Source } from "tidegate";
-import { DEFAULT_ON_STORE_FAILURE } from "tidegate/internal/options";
+import { DEFAULT_ON_STORE_FAILURE, parseDuration } from "tidegate/internal/options";
 
 /** Properties of a policy that decide which of its series exist before their first event. */
 export interface PolicyFacts {
@@ -14,6 +14,8 @@ export interface PolicyFacts {
   readonly shadow: boolean;
   /** Has no effect if the policy does not use the store. */
   readonly onStoreFailure: OnStoreFailure;
+  /** Its `blockFor`, for the history. */
+  readonly blockMs?: number | undefined;
 }
 
 /** The usual source of decisions, by coordination. */
@@ -28,12 +30,13 @@ export function collectPolicyFacts(
   policy: PolicyOptions,
   coordination: CoordinationName,
 ): PolicyFacts {
-  const { shadow = false, onStoreFailure = DEFAULT_ON_STORE_FAILURE } = policy;
+  const { shadow = false, onStoreFailure = DEFAULT_ON_STORE_FAILURE, blockFor } = policy;
   return {
     source: USUAL_SOURCES[coordination],
     soft: allLimitsOf(policy).some((limit) => "soft" in limit && limit.soft),
     shadow,
     onStoreFailure,
+    blockMs: blockFor && !shadow ? parseDuration("blockFor", blockFor) : undefined,
   };
 }
 

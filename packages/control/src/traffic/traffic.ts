@@ -29,6 +29,9 @@ export class Traffic {
   /** Denials by the name of the limit. */
   readonly #deniedBy = new Map<string, number>();
   #details: KeyDetails | undefined;
+  /** The policy's `blockFor` now, and the longest one in the current interval. */
+  #blockMs = 0;
+  #longestBlockMs = 0;
   /** The intervals before the current one, oldest first; undefined for one without requests. */
   #earlier: readonly (PolicyTally | undefined)[] = [];
 
@@ -41,6 +44,11 @@ export class Traffic {
   setDetailed(isDetailed: boolean): void {
     if (isDetailed) this.#details ??= createDetails();
     else this.#details = undefined;
+  }
+
+  setBlockMs(blockMs = 0): void {
+    this.#blockMs = blockMs;
+    this.#longestBlockMs = Math.max(this.#longestBlockMs, blockMs);
   }
 
   allow(key: string, hash: number, units: number, requests = 1): void {
@@ -93,6 +101,7 @@ export class Traffic {
 
     this.#outcomes = noOutcomes();
     this.#deniedBy.clear();
+    this.#longestBlockMs = this.#blockMs;
     this.#details?.sketch.fill(0);
     for (const ranking of RANKINGS) this.#details?.top[ranking].clear();
     return tally;
@@ -101,10 +110,12 @@ export class Traffic {
   #tally(maxDeniedKeys: number): PolicyTally | undefined {
     if (Object.values(this.#outcomes).every((count) => count === 0)) return undefined;
     const details = this.#details;
+    const mayHaveBlocked = this.#outcomes.denied > 0 && this.#longestBlockMs > 0;
     return {
       policy: this.#policy,
       ...this.#outcomes,
       deniedBy: [...this.#deniedBy],
+      blockMs: mayHaveBlocked ? this.#longestBlockMs : undefined,
       sketch: details ? sketchToText(details.sketch) : "",
       keys: details ? tallyKeys(details.top, maxDeniedKeys) : [],
     };

@@ -54,7 +54,10 @@ class WatchedPolicy {
   }
 
   ensureTraffic(): Traffic {
-    this.traffic ??= new Traffic(this.name, { isDetailed: this.counts === this.dedicated });
+    if (this.traffic === undefined) {
+      this.traffic = new Traffic(this.name, { isDetailed: this.counts === this.dedicated });
+      this.traffic.setBlockMs(this.dedicated.facts.blockMs);
+    }
     return this.traffic;
   }
 }
@@ -85,6 +88,7 @@ export class WatchedPolicies {
       this.#busiest.add(name);
     }
     policy.dedicated.facts = facts;
+    policy.traffic?.setBlockMs(facts.blockMs);
     this.#assignCounters(policy);
     this.#forgetLastLookup();
   }

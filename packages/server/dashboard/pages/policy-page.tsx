@@ -1,5 +1,6 @@
 // The page of a policy: its traffic, its limits, its top keys and its overrides.
 
+import { parseDuration } from "tidegate/internal/options";
 import { DENIAL_WORDS, OUTAGE_EFFECTS } from "../../src/base/words.ts";
 import type { RankedKey } from "../../src/node/history-resources.ts";
 import type { ServiceStatus } from "../../src/node/reports/status-resources.ts";
@@ -12,7 +13,7 @@ import { Card, Facts, PageHead, type Tone } from "../components/layout.tsx";
 import { Byline, ReachNotice } from "../components/origin.tsx";
 import { TopKeys } from "../components/top-keys.tsx";
 import { TrafficFigures } from "../components/traffic-figures.tsx";
-import { plural } from "../format.ts";
+import { formatDuration, plural } from "../format.ts";
 import { editLimitsForm, type PolicySource, revertForm } from "../forms/policy-forms.tsx";
 import { useMayChange, useService } from "../service.ts";
 import { LIVE_CHART_MINUTES } from "../time-range.ts";
@@ -112,11 +113,24 @@ function LimitsCard({ policy }: { policy: PolicyEntry }) {
       )}
       <ReachNotice code={policy.code} />
       {policy.planSummaries && <Facts of={Object.fromEntries(planFacts)} />}
+      <BlockRule policy={policy} />
       <OutageRule policy={policy} />
       {policy.definition.shadow && (
         <p class="notice warn">Shadow mode: these limits deny nothing.</p>
       )}
     </Card>
+  );
+}
+
+function BlockRule({ policy }: { policy: PolicyEntry }) {
+  const { blockFor, shadow } = policy.definition;
+  if (!blockFor || shadow) return null;
+
+  return (
+    <p class="muted">
+      A denial blocks the key for {formatDuration(parseDuration("blockFor", blockFor))} (
+      <code>blockFor</code>).
+    </p>
   );
 }
 

@@ -29,6 +29,24 @@ describe("the list of blocked keys", SUITE_OPTIONS, () => {
     assert.equal((await list()).isComplete, false);
   });
 
+  test("keeps the blocks of an application whose next version has no blockFor", async (t) => {
+    const { node, startApplication } = await startDashboard(t);
+    const limiter = await startApplication({ policies });
+    for (const cost of [5, 5]) await limiter.check({ policy: "api", key: "eve", cost });
+    await limiter.close();
+
+    await startApplication({ policies: { api } });
+    await eventually(async () =>
+      assert.equal((await node.policies())[0]!.definition.blockFor, undefined),
+    );
+
+    const { blocks } = await node.call<BlockList>("GET", "/blocks");
+    assert.deepEqual(
+      blocks.map(({ key }) => key),
+      ["eve"],
+    );
+  });
+
   test("is incomplete if an application has blocks in its memory", async (t) => {
     const { node, startApplication } = await startDashboard(t);
     const login = { limits: api.limits, blockFor: "1h", coordination: "local" } as const;
