@@ -59,13 +59,12 @@ function listColumns(history: History, lines: Line[], steps: number[]): Column[]
   const { gaps, unrecorded, stepMs } = history;
   function isUnknown(step: number) {
     const startMs = Date.parse(history.from) + step * stepMs;
-    if (
-      unrecorded.some(({ from, to }) => Date.parse(from) <= startMs && startMs < Date.parse(to))
-    ) {
-      return true;
-    }
-    // If the history has gaps, a step without any count is unknown, not zero.
-    return gaps.length > 0 && !lines.some((line) => line.kind === "counts" && line.counts[step]);
+    const isUnrecorded = unrecorded.some(
+      ({ from, to }) => Date.parse(from) <= startMs && startMs < Date.parse(to),
+    );
+    // If history is missing, a step without any count is unknown, not zero. The counts of other nodes are still drawn.
+    const hasCounts = lines.some((line) => line.kind === "counts" && line.counts[step]);
+    return (isUnrecorded || gaps.length > 0) && !hasCounts;
   }
 
   return lines.map((line) => {

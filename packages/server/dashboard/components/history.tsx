@@ -91,7 +91,7 @@ export function EventsCard({ report }: { report: TrafficReport }) {
 }
 
 function EventRow({ event }: { event: HistoryEvent }) {
-  const { at, until, kind, policy, text } = event;
+  const { at, until, mayBeLonger, kind, policy, text } = event;
   // While an outage lasts, the banner above the page may already show its cause. The row does not repeat it.
   const bannerHasCause = useService().status.degraded.some((line) => line.startsWith(CAUSE_PREFIX));
   const isOngoingOutage = kind === "outage" && !until;
@@ -102,7 +102,10 @@ function EventRow({ event }: { event: HistoryEvent }) {
         <span class={`badge ${isFault(event) ? "warn" : ""}`}>{kind}</span>
         <a href={linkToRange(rangeAround(at, until))}>{formatTime(at)}</a>
         {until && (
-          <span class="muted">for {formatDuration(Date.parse(until) - Date.parse(at))}</span>
+          <span class="muted">
+            for {mayBeLonger && "at least "}
+            {formatDuration(Date.parse(until) - Date.parse(at))}
+          </span>
         )}
         {policy && <PolicyLink name={policy} />}
       </div>

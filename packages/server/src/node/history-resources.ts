@@ -105,6 +105,7 @@ const historyEvent = resource("HistoryEvent", {
         "time may be too early.",
     ),
   ),
+  mayBeLonger: v.optional(flag("True if the history lacks the beginning or the end of an outage.")),
   kind: v.picklist(["outage", "loss", "change", "reload", "node"]),
   node: v.optional(text()),
   policy: v.optional(text()),
@@ -148,8 +149,8 @@ export const history = resource("History", {
   matchCount: v.optional(count("The number of all keys that match `search`.")),
   unrecorded: listOf(
     v.strictObject({ from: time(), to: time() }),
-    "The periods of which the history has nothing, because no node was running or the history was lost. " +
-      "Their points are 0, but their traffic is unknown.",
+    "The periods in which no node was running, or the history of some node was lost. Their points are 0 or too " +
+      "low, and their real traffic is unknown.",
   ),
   events: listOf(historyEvent, "The events in the range, oldest first."),
   gaps: listOf(

@@ -40,8 +40,9 @@ export function writeTop({ title, policies, events, gaps }: TopTraffic, maxKeys:
   const sorted = policies.toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed);
   for (const traffic of sorted) sections.push(writePolicy(traffic, maxKeys));
 
-  const eventRows = events.slice(-2 * maxKeys).map(({ at, until, text }): TableRow => {
-    return [at, [printable(until ? `${text} (until ${until})` : text)]];
+  const eventRows = events.slice(-2 * maxKeys).map(({ at, until, mayBeLonger, text }): TableRow => {
+    const end = `until ${until}${mayBeLonger ? "; it may have been longer" : ""}`;
+    return [at, [printable(until ? `${text} (${end})` : text)]];
   });
   if (eventRows.length > 0) sections.push(`Events\n${writeTable(eventRows)}`);
   return sections.join("\n");

@@ -7,9 +7,12 @@ import { toIso } from "tidegate-control/base";
 import type { HistoryEvent } from "../history-resources.ts";
 
 /** A node writes at least once a minute. */
-const SILENT_MS = 3 * MINUTE_MS;
+export const SILENT_MS = 3 * MINUTE_MS;
 /** Starts and stops of one application with shorter pauses are one deployment. */
 const DEPLOYMENT_MS = 2 * MINUTE_MS;
+
+/** An outage that a node notices this soon after its start may have begun earlier. */
+const FIRST_CONTACT_MS = 10_000;
 
 /** The beginning or the end of a node's lifetime. */
 interface Transition {
@@ -26,32 +29,47 @@ interface EventTimes {
   readonly nowMs: number;
 }
 
-/** Returns the events, and the names of the nodes that went silent: they crashed, or could not write their history. */
 export function findEvents(
   spans: readonly Span[],
   { fromMs, knownMs, nowMs }: EventTimes,
-): { events: HistoryEvent[]; silent: string[] } {
+): HistoryEvent[] {
   const sorted = spans.toSorted((a, b) => a.atMs - b.atMs);
+  const silent = new Set(findSilent(spans, knownMs));
   const transitions = sorted
     .filter(({ kind }) => kind === "node")
-    .flatMap((lifetime) => findTransitions(lifetime, knownMs))
+    .flatMap((lifetime) => findTransitions(lifetime, { isSilent: silent.has(lifetime) }))
     .filter(({ atMs }) => atMs >= fromMs)
     .sort((a, b) => a.atMs - b.atMs);
 
-  return {
-    events: [...findDeployments(transitions), ...findIncidents(sorted, nowMs)],
-    silent: transitions.filter(({ verb }) => verb === "went silent").map(({ node }) => node),
-  };
+  return [...findDeployments(transitions), ...findIncidents(sorted, nowMs)];
+}
+
+/** Returns the lifetimes that have no recorded end: the process crashed, or could not write its last history. */
+export function findSilent(spans: readonly Span[], knownMs: number): Span[] {
+  return spans.filter((span) => {
+    if (span.kind !== "node" || span.isOver) return false;
+    const restartMs = findRestart(span, spans);
+    return hasEnded(span, knownMs) || restartMs <= knownMs;
+  });
+}
+
+/** Returns the time at which another process took the node's name after this span; Infinity if none has. */
+export function findRestart({ node, atMs, seenMs }: Span, spans: readonly Span[]): number {
+  const successors = spans.filter(
+    (other) =>
+      other.kind === "node" && other.node === node && other.atMs > atMs && other.atMs >= seenMs,
+  );
+  return Math.min(...successors.map((successor) => successor.atMs));
 }
 
 function hasEnded({ isOver, seenMs }: Span, knownMs: number): boolean {
   return isOver || seenMs < knownMs - SILENT_MS;
 }
 
-function findTransitions(lifetime: Span, knownMs: number): Transition[] {
+function findTransitions(lifetime: Span, { isSilent }: { isSilent: boolean }): Transition[] {
   const { node, atMs, seenMs, isOver } = lifetime;
   const start: Transition = { atMs, node, verb: "started" };
-  if (!hasEnded(lifetime, knownMs)) return [start];
+  if (!isOver && !isSilent) return [start];
   return [start, { atMs: seenMs, node, verb: isOver ? "stopped" : "went silent" }];
 }
 
@@ -70,7 +88,8 @@ function findIncidents(sortedSpans: readonly Span[], nowMs: number): HistoryEven
       events.push({ at, kind, node, text: `Node ${node} found that counts were lost: ${reason}.` });
     } else if (kind !== "node") {
       // The end of an outage may be recorded after the range, so its silence is measured up to the present.
-      const until = hasEnded(span, nowMs) ? toIso(span.seenMs) : undefined;
+      const hasStopped = hasEnded(span, nowMs) || findRestart(span, sortedSpans) < Infinity;
+      const until = hasStopped ? toIso(span.seenMs) : undefined;
       if (outage !== undefined && lastsUntil(outage, at)) {
         // The event now stands for several nodes, so it names none.
         outage.node = undefined;
@@ -78,11 +97,20 @@ function findIncidents(sortedSpans: readonly Span[], nowMs: number): HistoryEven
       } else {
         const text = reason ? `Redis did not answer: ${reason}.` : "Redis did not answer.";
         outage = { at, until, kind, node, text };
+        if (followsStart(span, sortedSpans)) outage.mayBeLonger = true;
         events.push(outage);
       }
+      if (hasStopped && !span.isOver) outage.mayBeLonger = true;
     }
   }
   return events;
+}
+
+function followsStart({ node, atMs }: Span, spans: readonly Span[]): boolean {
+  const isJustBefore = (startMs: number) => startMs <= atMs && atMs - startMs < FIRST_CONTACT_MS;
+  return spans.some(
+    (other) => other.kind === "node" && other.node === node && isJustBefore(other.atMs),
+  );
 }
 
 /** An outage without an end is still going on. */

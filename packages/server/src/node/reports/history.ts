@@ -7,6 +7,7 @@ import {
   addSpans,
   FINE_TIER,
   HISTORY_DEFAULTS,
+  type Recorder,
   type Span,
   type Step,
   startOf,
@@ -15,11 +16,11 @@ import {
 import { inSlices, toIso, toMs } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import { changesIn, MAX_CHANGES } from "../history/change-events.ts";
-import { findEvents } from "../history/events.ts";
-import { findUnrecorded } from "../history/unrecorded.ts";
+import { findEvents, SILENT_MS } from "../history/events.ts";
+import { findLost, findUnrecorded } from "../history/unrecorded.ts";
 import type { History, HistoryEvent } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
-import { readSteps } from "./read-steps.ts";
+import { readSteps, sumSteps } from "./read-steps.ts";
 import { showSteps } from "./show-steps.ts";
 
 const MAX_STEPS = 180;
@@ -74,10 +75,20 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
   const filter = { isShown: query.isShown, showsKeys: keys === "plain" };
   const changes = await inSlices(changesIn(node.control.changes.log, range, filter), timers);
 
+  const period = { fromMs: firstMs, toMs: Math.min(endMs, nowMs) };
+  // After a failure, each further read would wait for a timeout.
+  const around =
+    stored.gaps.length === 0 ? await readSpansAround(node, recorder, period, spans) : undefined;
+  const allSpans = addSpans([...spans, ...(around?.spans ?? [])]);
+
   // A step that is cut may have lost spans. Then we cannot tell that a node went silent.
-  const knownMs = steps.some((step) => step.isCut) ? NEVER_COMPLETE_MS : Math.min(endMs, nowMs);
-  const { events: nodeEvents, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
+  const knownMs = allSteps.some((step) => step.isCut)
+    ? NEVER_COMPLETE_MS
+    : (around?.knownMs ?? period.toMs);
+  const nodeEvents = findEvents(allSpans, { fromMs: firstMs, knownMs, nowMs });
   const events = sortedWithin(range, [...nodeEvents, ...changes]);
+  const lost = findLost(allSpans, period, knownMs);
+  const silent = [...new Set(lost.map((lostPeriod) => lostPeriod.node))];
 
   const hashKey = (policy: string, key: string) => node.control.policies.hashKey(policy, key);
   const traffic = await inSlices(
@@ -89,10 +100,44 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
     ...frame,
     ...traffic,
     firstStartAt: findFirstStart(spans),
-    unrecorded: findUnrecorded(steps, { firstMs, stepMs, nowMs }),
+    unrecorded: findUnrecorded(steps, { firstMs, stepMs, nowMs }, lost),
     events,
     gaps: [...gaps],
   };
+}
+
+/**
+ * Reads the spans on both sides of a period. A node that is missing in it may have last written before it, or before
+ * the outage with which it begins. And only the minutes after it tell whether a node went silent, or was just idle.
+ * Returns undefined if some spans may be missing.
+ */
+async function readSpansAround(
+  node: ServiceNode,
+  recorder: Recorder,
+  period: Pick<HistoryQuery, "fromMs" | "toMs">,
+  spansWithin: readonly Span[],
+): Promise<{ spans: Span[]; knownMs: number } | undefined> {
+  const { keep: keepMs } = { ...HISTORY_DEFAULTS, ...node.configuration.history };
+  const nowMs = toMs(node.timers.timestamp());
+  const outageStarts = spansWithin.filter(({ kind }) => kind === "outage").map(({ atMs }) => atMs);
+  const knownMs = Math.min(period.toMs + SILENT_MS, nowMs);
+  const sides = [
+    { fromMs: Math.min(period.fromMs, ...outageStarts) - SILENT_MS, toMs: period.fromMs },
+    { fromMs: period.toMs, toMs: knownMs },
+  ];
+
+  const spans: Span[] = [];
+  for (const side of sides) {
+    const { steps, gaps } = await sumSteps(
+      node,
+      recorder,
+      chooseSteps(side, nowMs, keepMs),
+      () => false,
+    );
+    if (gaps.length > 0 || steps.some(({ isCut, isNewer }) => isCut || isNewer)) return undefined;
+    spans.push(...steps.flatMap((step) => withoutWatcher(step, node).spans));
+  }
+  return { spans, knownMs };
 }
 
 /** The range of a query, widened to whole steps. */
