@@ -70,7 +70,7 @@ test("the page of a key has the plan, the top-up and all used units of its last 
   assert.equal((await second.check({ key: "bob", plan: "small" })).allowed, false);
   assert.equal((await first.check({ key: "eve" })).allowed, false);
   await restart();
-  await expectPage("bob", "65 of 20 used", "plan small", /^Denied.*as of its last request/);
+  await expectPage("bob", "65 of 20 used", "plan small", /^Over its limit as of its last request/);
   await expectPage("eve", "12 of 5 used");
   await expectPage("new", "0 of 5 used", "assuming no plan");
 });

@@ -131,14 +131,18 @@ function findEndOfWait({ allowed, allowedAt, onlyHeld, source }: Explanation) {
 
 /** The next decision, and the recent denials. A key at its limit is allowed one moment and denied the next. */
 function Verdict({ explanation }: { explanation: Explanation }) {
-  const { summary, recent, historyNote } = explanation;
+  const { summary, recent, historyNote, mayHaveNewTerms } = explanation;
   const denialSummary = useDenialSummary(explanation);
   const endOfWait = findEndOfWait(explanation);
 
   return (
     <section class={`notice verdict ${chooseTone(explanation, denialSummary)}`}>
       <h2>{summary}</h2>
-      {endOfWait && <p>The wait ends on {formatTime(endOfWait)}.</p>}
+      {endOfWait && (
+        <p>
+          {mayHaveNewTerms ? "Otherwise the" : "The"} wait ends on {formatTime(endOfWait)}.
+        </p>
+      )}
       {denialSummary && <p class="lead">{denialSummary}</p>}
       {recent && (
         <p>
@@ -151,7 +155,11 @@ function Verdict({ explanation }: { explanation: Explanation }) {
 }
 
 /** `allowed` is undefined if only an application has the counts. The tone is then neutral. */
-function chooseTone({ allowed, isUnused }: Explanation, denialSummary: string | undefined): Tone {
+function chooseTone(
+  { allowed, isUnused, mayHaveNewTerms }: Explanation,
+  denialSummary: string | undefined,
+): Tone {
+  if (mayHaveNewTerms) return "warn";
   if (allowed === false) return "bad";
   if (isUnused) return "accent";
   if (denialSummary) return "warn";

@@ -175,7 +175,11 @@ function describeDenials({ recent }: Explanation, recordedDenials: number): stri
   return recordedDenials > 0 ? `At least ${plural(recordedDenials, "denial")}.` : undefined;
 }
 
-function decisionBadge({ allowed, isUnused }: Explanation, { wasDenied }: { wasDenied: boolean }) {
+function decisionBadge(
+  { allowed, isUnused, mayHaveNewTerms }: Explanation,
+  { wasDenied }: { wasDenied: boolean },
+) {
+  if (mayHaveNewTerms) return <span class="badge warn">Was over its limit</span>;
   if (allowed === false) return <span class="badge bad">Denied</span>;
   if (wasDenied) return <span class="badge warn">Was denied</span>;
   if (isUnused) return <span class="badge">No counts</span>;

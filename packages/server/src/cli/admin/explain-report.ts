@@ -77,7 +77,11 @@ function toExplanationRow(explanation: Explanation, spellings: readonly string[]
 }
 
 /** Describes the recent denials, if there are any, and the decision for the next request. */
-function describeVerdict({ summary, recent }: Explanation): string {
+function describeVerdict(explanation: Explanation): string {
+  const { recent, mayHaveNewTerms, allowedAt, onlyHeld } = explanation;
+  const hasUnstatedWait = mayHaveNewTerms && allowedAt && !onlyHeld;
+  const wait = hasUnstatedWait ? ` Otherwise the wait ends at ${allowedAt}.` : "";
+  const summary = explanation.summary + wait;
   if (!recent) return summary;
 
   const remedy = recent.remedy ? `\n${recent.remedy}` : "";

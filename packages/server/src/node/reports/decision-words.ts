@@ -7,6 +7,7 @@ import type { OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 
 const BLOCKERS = "by a call to block() or by an earlier denial (blockFor)";
+const ONLY_HELD = "The units it needs are reserved, and may be released at any time.";
 const ESTIMATED =
   "The numbers are estimates: each node allows some units on credit, and this count may lack them. " +
   "So a node may decide differently.";
@@ -23,11 +24,17 @@ export function summarizeDecision(
   if (allowed && shadow) return `Allowed only because of shadow mode: ${reason}.`;
   if (allowed) return `Allowed: ${reason}.`;
   if (!isCounted(decision)) return `Denied: ${reason}.`;
-  if (onlyHeld) {
-    return `Denied: ${reason}. The units it needs are reserved, and may be released at any time.`;
-  }
+  if (onlyHeld) return `Denied: ${reason}. ${ONLY_HELD}`;
   if (retryAfterMs === null) return `Denied: ${reason}. Retrying will not help.`;
   return `Denied: ${reason}. Allowed again in ${formatDuration(retryAfterMs)}.`;
+}
+
+/** For a denial under a plan or grants that the next request may replace, as it does after a payment. */
+export function summarizeLastTerms(decision: KeyStatus, cost: Cost): string {
+  const known =
+    `Over its limit as of its last request: ${describeReason(decision, cost, undefined)}. ` +
+    "If its plan or grants have changed since, its next request may pass.";
+  return decision.onlyHeld ? `${known} ${ONLY_HELD}` : known;
 }
 
 function describeReason(

@@ -13,6 +13,7 @@ const DECISION_FIELDS = [
   "retryAfterMs",
   "allowedAt",
   "onlyHeld",
+  "mayHaveNewTerms",
   "isUnused",
   "isPlanAssumed",
   "estimated",
