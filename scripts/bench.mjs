@@ -17,6 +17,7 @@ import {
   installH2load,
   installHonoRateLimiter,
   installPeers,
+  installRateLimitRedis,
   installUpstash,
 } from "./programs/peers.mjs";
 import { installPythonPackage, pythonDirectory } from "./programs/python-packages.mjs";
@@ -37,6 +38,7 @@ ensurePackages();
 
 const peers = runsDefaults || isNamed("service", "frontends", "latency") ? installPeers() : {};
 if (runsDefaults || isNamed("jobs", "features")) peers.bottleneck = installBottleneck();
+if (runsDefaults || isNamed("servers")) peers["rate-limit-redis"] = installRateLimitRedis();
 if (isNamed("features")) peers["hono-rate-limiter"] = installHonoRateLimiter();
 if (isNamed("against")) peers.h2load = installH2load();
 if (runsDefaults || isNamed("bundle", "against")) peers.esbuild = installEsbuild();

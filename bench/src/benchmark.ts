@@ -42,8 +42,8 @@ export interface Comparison {
   readonly other: string;
   /** Tidegate ÷ the other. Above 1, Tidegate is better. */
   readonly ratio: number;
-  /** Whether most users have this workload. It then comes first, whatever its ratio. */
-  readonly leads?: boolean;
+  /** Set if this measures the first example. It then comes first, whatever its ratio, and stands in README.md. */
+  readonly headline?: { readonly setting: string; readonly load: string };
 }
 
 /** The results of a whole run: plain data that can be saved as JSON. */

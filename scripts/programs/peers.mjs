@@ -11,6 +11,7 @@ const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.21.0";
 const BOTTLENECK = "bottleneck@2.19.5";
 const HONO_LIMITER = "hono-rate-limiter@0.5.4";
+const REDIS_STORE = "rate-limit-redis@6.0.2";
 const UPSTASH_CLIENT = "@upstash/redis@1.41.1";
 const UPSTASH_LIMITER = "@upstash/ratelimit@2.2.4";
 const ESBUILD = "esbuild@0.28.2";
@@ -59,6 +60,13 @@ export function installHonoRateLimiter() {
   const entry = "hono-rate-limiter/dist/index.js";
   const installed = installNpmPackage(HONO_LIMITER, entry, ["--legacy-peer-deps"]);
   return { ...installed, version: versionOf(HONO_LIMITER) };
+}
+
+/** The Redis store of express-rate-limit. It uses the express-rate-limit of this repository. */
+export function installRateLimitRedis() {
+  const entry = "rate-limit-redis/dist/index.mjs";
+  const installed = installNpmPackage(REDIS_STORE, entry, ["--legacy-peer-deps"]);
+  return { ...installed, version: versionOf(REDIS_STORE) };
 }
 
 export function installUpstash() {

@@ -2,7 +2,7 @@
 
 import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
-import { FLEXIBLE } from "../central/names.ts";
+import { FLEXIBLE } from "../first-example/settings.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { count } from "../report/figures.ts";
 
@@ -13,14 +13,14 @@ const SERVED = "served in the worst round";
 
 export const broadcastBenchmark: Benchmark = {
   name: "broadcast",
-  async *run({ rounds }) {
+  async *run() {
     const redis = await startRedis();
     const names = [OURS, FLEXIBLE];
     const results = await measureInTurn({
       file: FILE,
       names,
       args: [`${redis.port}`],
-      rounds,
+      rounds: 3,
       warmUpRounds: 1,
       request: { size: SIZE },
     }).finally(() => redis.stop());

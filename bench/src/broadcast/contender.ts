@@ -4,7 +4,7 @@ import { Redis } from "ioredis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
 import { createLimiter, fixedWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { FLEXIBLE } from "../central/names.ts";
+import { FLEXIBLE } from "../first-example/settings.ts";
 import { answerMeasurements, type Request } from "../process/answer.ts";
 import { type Check, isAllowed, verifyLimiter, wasAllowed } from "../verify.ts";
 

@@ -2,51 +2,45 @@
 // Cluster, pass the port of each node.
 
 import { Cluster, Redis } from "ioredis";
-import { RateLimiterRedis, RateLimiterUnion } from "rate-limiter-flexible";
-import { calendarWindow, createLimiter, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { RateLimiterRedis } from "rate-limiter-flexible";
+import { createLimiter, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { patient } from "tidegate-test-support/patient";
+import { AMPLE, BUCKET, FLEXIBLE, PING, SLIDING, WINDOW_MS } from "../first-example/settings.ts";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements, type Request } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
 import { chooseLimit, IS_TRIAL } from "../process/trial.ts";
 import { requireAllowed, verifyLimiter, wasAllowed } from "../verify.ts";
-import { BUCKET, FLEXIBLE, PING, SLIDING, TWO_LIMITS, UNION } from "./names.ts";
 
 const [which, keyCountText, ...ports] = process.argv.slice(2);
 const keyCount = Number(keyCountText);
 // The trial must not use up a key that is timed later.
 const keyKind = IS_TRIAL ? `trial-${process.pid}` : "user";
-const keys = Array.from({ length: keyCount }, (_, index) => `${keyKind}:${1_000_000 + index}`);
+/** Returns a new string, like the key of a request. */
+const keyOf = (index: number) => `${keyKind}:${index % keyCount}`;
 const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
 const servers = addresses.map((address) => new Redis(address));
 const client = servers.length === 1 ? servers[0]! : new Cluster(addresses);
-/** Large enough that nothing is denied. */
-const LIMIT = chooseLimit(1_000_000);
-const bucket = tokenBucket({ capacity: LIMIT, refill: "10/s" });
+const LIMIT = chooseLimit(AMPLE);
 
-function withTidegate(policy: string, limits: readonly Limit[]): Send {
-  const policies = patient({ [policy]: { limits } });
+function withTidegate(policy: string, limit: Limit): Send {
+  const policies = patient({ [policy]: { limits: [limit] } });
   const limiter = createLimiter({ store: redisStore({ client }), policies });
   return async (index) => {
-    requireAllowed(await limiter.check({ policy, key: keys[index % keyCount]! }));
+    requireAllowed(await limiter.check({ policy, key: keyOf(index) }));
   };
 }
 
-function flexible(keyPrefix: string): RateLimiterRedis {
-  return new RateLimiterRedis({ storeClient: client, keyPrefix, points: LIMIT, duration: 3_600 });
-}
-
-function withFlexible(limiter: RateLimiterRedis | RateLimiterUnion): Send {
-  return (index) => limiter.consume(keys[index % keyCount]!);
-}
-
 const CONTENDERS: Record<string, () => Send> = {
-  [BUCKET]: () => withTidegate("bucket", [bucket]),
-  [SLIDING]: () => withTidegate("sliding", [slidingWindow({ limit: LIMIT, window: "1m" })]),
-  [TWO_LIMITS]: () => withTidegate("two", [bucket, calendarWindow({ limit: LIMIT, per: "month" })]),
-  [FLEXIBLE]: () => withFlexible(flexible("one")),
-  [UNION]: () => withFlexible(new RateLimiterUnion(flexible("first"), flexible("second"))),
+  [SLIDING]: () =>
+    withTidegate("sliding", slidingWindow({ limit: LIMIT, window: `${WINDOW_MS}ms` })),
+  [BUCKET]: () => withTidegate("bucket", tokenBucket({ capacity: LIMIT, refill: "1/s" })),
+  [FLEXIBLE]() {
+    const options = { storeClient: client, points: LIMIT, duration: WINDOW_MS / 1_000 };
+    const limiter = new RateLimiterRedis(options);
+    return (index) => limiter.consume(keyOf(index));
+  },
   [PING]: () => () => client.ping(),
 };
 const send = CONTENDERS[which!]!();

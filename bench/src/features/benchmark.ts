@@ -15,15 +15,13 @@ import type { Checkout } from "./side.ts";
 import { type Row, toSection } from "./table.ts";
 
 /** @param args the words after the benchmark's name. */
-export function createFeaturesBenchmark(args: readonly string[] = []): Benchmark {
+export function createFeaturesBenchmark(args: readonly string[]): Benchmark {
   const isCheckout = args.length > 0 && existsSync(join(args[0]!, "packages", "tidegate"));
   const otherPath = isCheckout ? resolve(args[0]!) : undefined;
   const words = args.slice(isCheckout ? 1 : 0);
 
   return {
     name: "features",
-    // A selection of rows must not replace the published table.
-    ...(words.length === 0 && { page: "features.md" }),
     async *run(effort) {
       // Filling many keys takes a third of a quick run, so it only does that for a target, or for chosen rows.
       const isShort = effort.quick && words.length === 0;

@@ -1,7 +1,7 @@
 // The terms of the benchmark. A case is a feature through one interface on one input, and becomes a row of the table.
 
 import type { RateLimiterRes } from "rate-limiter-flexible";
-import { fixedWindow, type Limit, type PolicyOptions } from "tidegate";
+import { type Limit, type PolicyOptions, slidingWindow } from "tidegate";
 import { count } from "../report/figures.ts";
 import type { Verdict } from "../verify.ts";
 import type { Server, ServerName } from "./server.ts";
@@ -122,9 +122,9 @@ export function withPlainChecks(cases: readonly Case[]): Case[] {
   return [...new Map(all.map((measured) => [titleOf(measured), measured])).values()];
 }
 
-/** The limit of the plain check: a fixed window, as the peers have. A small one must not start anew during a run. */
+/** The limit of the plain check: a sliding window, as in the first example. */
 export function rateOf(limit: number): Limit {
-  return fixedWindow({ name: "rate", limit, window: limit < AMPLE ? "1000d" : "1h" });
+  return slidingWindow({ name: "rate", limit, window: "1h" });
 }
 
 export function plainPolicy(limit: number): PolicyOptions {

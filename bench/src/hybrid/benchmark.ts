@@ -11,7 +11,7 @@ const NODES = 5;
 const PER_SECOND = 15_000;
 /** Long enough for the nodes to count each other, and to pay the debts of the warm-up. */
 const SETTLE_MS = 3_500;
-const FULL = { durationMs: 10_000, warmUpMs: 1_500, settleMs: SETTLE_MS, seed: 1 };
+const FULL = { durationMs: 5_000, warmUpMs: 1_500, settleMs: SETTLE_MS, seed: 1 };
 const QUICK = { durationMs: 2_000, warmUpMs: 300, settleMs: SETTLE_MS, seed: 1 };
 
 const NAMES: Readonly<Record<ContenderName, string>> = {

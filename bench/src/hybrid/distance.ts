@@ -10,7 +10,7 @@ import {
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import type { Benchmark } from "../benchmark.ts";
 import type { Bound, Column, Measurement } from "../report/section.ts";
-import { type DistantStore, simulateStore, startDistantRedis } from "./distant-store.ts";
+import { type DistantStore, simulateStore } from "./distant-store.ts";
 import { BUCKET, CREDIT } from "./many-users.ts";
 
 const ROUND_TRIPS_MS = [1, 120, 250];
@@ -49,45 +49,24 @@ const BOUNDS: readonly Bound[] = [
   { contender: MIN_CREDIT, column: inMemoryAt(250), atLeast: 93 },
 ].map((bound) => ({ ...bound, title: `${bound.contender}: ${bound.column}` }));
 
-export const distanceBenchmark = createBenchmark("distance", "simulated", simulateStore);
-export const realDistanceBenchmark = createBenchmark(
-  "distance-real",
-  "Redis behind delaying proxies",
-  startDistantRedis,
-);
-
-function createBenchmark(
-  name: string,
-  kind: string,
-  start: () => Promise<DistantStore>,
-): Benchmark {
-  return {
-    name,
-    page: "hybrid.md",
-    async *run({ quick }) {
-      const seconds = quick ? 10 : 30;
-      const measurements: Measurement[] = [];
-      for (const [contender, settings] of Object.entries(CONTENDERS)) {
-        const store = await start();
-        const answers = await send(drawRequests(seconds), store, settings).finally(store.stop);
-        measurements.push({
-          contender,
-          unit: "%",
-          values: [],
-          columns: summarize(answers, seconds),
-        });
-      }
-      const how =
-        start === simulateStore
-          ? `Each region has ${NODES_PER_REGION} nodes, and the regions' round trips to the store take ` +
-            `${ROUND_TRIPS_MS.join(", ")} ms. The test runs for ${seconds} s. Each user has a token bucket of ` +
-            "100 that refills at 10 a second, and some send bursts of 20 or 60. One key floods all regions " +
-            "evenly, with three times its limit of 100 a second."
-          : "The traffic and the round trips are the same as in the simulation.";
-      yield { title: `Three regions, ${kind}`, how, measurements, bounds: BOUNDS };
-    },
-  };
-}
+export const distanceBenchmark: Benchmark = {
+  name: "distance",
+  page: "hybrid.md",
+  async *run({ quick }) {
+    const seconds = quick ? 10 : 30;
+    const measurements: Measurement[] = [];
+    for (const [contender, settings] of Object.entries(CONTENDERS)) {
+      const answers = await send(drawRequests(seconds), simulateStore(), settings);
+      measurements.push({ contender, unit: "%", values: [], columns: summarize(answers, seconds) });
+    }
+    const how =
+      `Each region has ${NODES_PER_REGION} nodes, and the regions' round trips to the store take ` +
+      `${ROUND_TRIPS_MS.join(", ")} ms. The test runs for ${seconds} s. Each user has a token bucket of ` +
+      "100 that refills at 10 a second, and some send bursts of 20 or 60. One key floods all regions " +
+      "evenly, with three times its limit of 100 a second.";
+    yield { title: "Three regions, simulated", how, measurements, bounds: BOUNDS };
+  },
+};
 
 interface PlannedRequest {
   readonly atMs: number;
@@ -131,7 +110,7 @@ async function send(
   const nodes: Limiter[] = [];
   for (const roundTripMs of ROUND_TRIPS_MS)
     for (let node = 0; node < NODES_PER_REGION; node += 1)
-      nodes.push(createLimiter<string>({ ...(await store.connect(roundTripMs)), policies }));
+      nodes.push(createLimiter<string>({ ...store.connect(roundTripMs), policies }));
   const check = async (planned: PlannedRequest): Promise<Answer> => {
     const atOnce = nodes[planned.node]!.checkNow(planned.request);
     const decision = atOnce ?? (await nodes[planned.node]!.check(planned.request));

@@ -1,26 +1,21 @@
-// One store for nodes at several distances: simulated, or a real Redis behind delaying proxies.
+// A simulated store for nodes at several distances.
 
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Decision, LimiterOptions } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
-import { redisStore } from "tidegate/redis";
 import { createLoop, VirtualTime } from "tidegate-simulator";
-import { type FaultProxy, startFaultProxy } from "tidegate-test-support/fault-proxy";
-import { startRedis } from "tidegate-test-support/redis-server";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { asShared, type StandIn } from "tidegate-test-support/stores";
 
 export interface DistantStore {
   /** Returns the options of a new node. */
-  connect(roundTripMs: number): Promise<Omit<LimiterOptions, "policies">>;
+  connect(roundTripMs: number): Omit<LimiterOptions, "policies">;
   /** Waits until so long after the start. */
   runUntil(ms: number): Promise<void>;
-  stop(): Promise<void>;
 }
 
 const START_US = Date.UTC(2027, 0) * 1_000;
 
-export async function simulateStore(): Promise<DistantStore> {
+export function simulateStore(): DistantStore {
   const time = new VirtualTime(START_US);
   const loop = createLoop(time, (callback) => callback());
   const clock = { now: () => time.nowUs };
@@ -30,7 +25,7 @@ export async function simulateStore(): Promise<DistantStore> {
   const nodes = new Set<string>();
   const fromStore = (decision: Decision): Decision => ({ ...decision, source: "store" });
   return {
-    async connect(roundTripMs) {
+    connect(roundTripMs) {
       const travel = () => new Promise<void>((resolve) => loop.after(roundTripMs / 2, resolve));
       const call = <T>(work: () => T) => travel().then(work).finally(travel);
       const store = asShared<StandIn>({
@@ -50,27 +45,5 @@ export async function simulateStore(): Promise<DistantStore> {
       return { store: wrapStore(store), clock, internal: { timer: loop, scheduler: loop, random } };
     },
     runUntil: (ms) => time.runUntil(START_US + 1_000 * ms),
-    async stop() {},
-  };
-}
-
-export async function startDistantRedis(): Promise<DistantStore> {
-  const redis = await startRedis();
-  const proxies: FaultProxy[] = [];
-  const startMs = performance.now();
-  return {
-    async connect(roundTripMs) {
-      const proxy = await startFaultProxy({ target: redis.port });
-      proxies.push(proxy);
-      await proxy.turn({ kind: "delay", ms: roundTripMs / 2 });
-      return { store: redisStore({ url: `redis://127.0.0.1:${proxy.port}` }) };
-    },
-    async runUntil(ms) {
-      const leftMs = startMs + ms - performance.now();
-      if (leftMs > 0) await sleep(leftMs);
-    },
-    async stop() {
-      for (const server of [...proxies, redis]) await server.stop();
-    },
   };
 }

@@ -18,7 +18,7 @@ import type { Bound, Measurement } from "../report/section.ts";
 import { percentile } from "../report/statistics.ts";
 import { createSchedule } from "../traffic/schedule.ts";
 import { isAllowed, type Verdict, verifyLimiter } from "../verify.ts";
-import { cpuUsOf } from "./redis-use.ts";
+import { beginAccount, type RedisUse } from "./redis-use.ts";
 
 const NODES = 5;
 export const TRAFFIC = { seed: 1, perSecond: 15_000, keys: 1_000_000, zipf: 1 };
@@ -41,12 +41,16 @@ const POLICIES: Readonly<Record<string, PolicyOptions>> = {
   ...WINDOWS,
   central: { limits: BUCKET },
 };
+const COMMANDS = "Redis commands per request";
 const IN_MEMORY = "decided in memory";
 
 const redisTime = (contender: string, against: string, atMost: number): Bound => {
   return { title: `${contender}: Redis CPU ÷ ${against}`, contender, against, atMost };
 };
 const BOUNDS: readonly Bound[] = [
+  ...[HYBRID, ...Object.keys(WINDOWS)].map((contender) => {
+    return { title: `${contender}: ${COMMANDS}`, contender, column: COMMANDS, atMost: 0.1 };
+  }),
   ...[HYBRID, ...Object.keys(WINDOWS)].map((contender) => redisTime(contender, INCR, 0.12)),
   { title: `${HYBRID}: ${IN_MEMORY}`, contender: HYBRID, column: IN_MEMORY, atLeast: 99 },
   {
@@ -135,11 +139,11 @@ async function measure(
   try {
     await verifyNode(contender, nodes[0]!);
 
-    let cpuBefore = 0;
+    let readUse: (() => Promise<RedisUse>) | undefined;
     const startMs = performance.now();
     for (const [index, user] of keys.entries()) {
       while (performance.now() < startMs + dueUs[index]! / 1_000) await sleep(1);
-      if (index === first) cpuBefore = await cpuUsOf(redis.client);
+      if (index === first) readUse = await beginAccount(redis.client);
       const request = { policy: "api", key: `user:${user}` } as const;
       const isIdeal = ideal.checkNow(request)!.allowed;
       const sentMs = performance.now();
@@ -151,12 +155,17 @@ async function measure(
       else void node.check(request).then(record);
       if (atOnce && index >= first) tally.inMemory += 1;
     }
-    const cpuUs = (await cpuUsOf(redis.client)) - cpuBefore;
+    const { cpuUs, calls, updates } = await readUse!();
+    const requests = keys.length - first;
     return {
       contender,
       unit: "µs",
-      values: [cpuUs / (keys.length - first)],
-      columns: tally.columns(),
+      values: [cpuUs / requests],
+      columns: [
+        { title: COMMANDS, unit: "per request", value: calls / requests },
+        { title: "key updates per request", unit: "per request", value: updates / requests },
+        ...tally.columns(),
+      ],
     };
   } finally {
     await Promise.all(nodes.map((node) => node.close()));

@@ -7,16 +7,16 @@ import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import type { Answer, Benchmark } from "../benchmark.ts";
-import { FLEXIBLE } from "../central/names.ts";
+import { FLEXIBLE } from "../first-example/settings.ts";
 import { barOf, showCost } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { requireAllowed, TRIAL_LIMIT, verifyLimiter, wasAllowed } from "../verify.ts";
 import { type CountedRedis, startCountedRedis } from "./callgrind.ts";
-import { createSubjects, LIMIT, WITH_BLOCK } from "./subjects.ts";
+import { BUSY, createSubjects, LIMIT, WITH_BLOCK } from "./subjects.ts";
 
-const KEYS = Array.from({ length: 64 }, (_, index) => `user:${index}`);
-/** Calls for each key in one measurement. With 5, a result varied by 3 % between runs. */
-const PASSES = 20;
+const KEYS = Array.from({ length: 16 }, (_, index) => `user:${index}`);
+/** Calls for each key in one measurement. With a quarter as many, a result varied by 3 % between runs. */
+const PASSES = 50;
 const ALONE = "alone";
 const AT_ONCE = "16 at once";
 const GROUPS = [
@@ -33,18 +33,24 @@ export const instructionsBenchmark: Benchmark = {
     // Under valgrind, Redis is about fifty times slower.
     const restoreTimeouts = extendTimeouts();
     try {
-      const measurements = await runContenders(redis, LIMIT, (name, ask) =>
-        measure(name, redis, ask),
+      const measurements = await runContenders(redis, LIMIT, (name, ask, busyMs) =>
+        measure(name, redis, ask, busyMs),
       );
       yield {
         title: "Instructions of Redis",
         how:
           "The processor instructions that Redis runs for one check, in thousands. Less is better. The checks go " +
           `to ${KEYS.length} keys in turn, either one at a time or 16 at once. All rows but the first are ` +
-          "Tidegate, and the last counts its two calls together. Callgrind counts the instructions, without " +
-          "those of the kernel.",
+          "Tidegate, and the last counts its two calls together. A *busy* key has had checks throughout its " +
+          "window. Callgrind counts the instructions, without those of the kernel.",
         measurements,
         bounds: [
+          {
+            title: "thousands of instructions for a lone check on a busy sliding window",
+            contender: BUSY,
+            column: ALONE,
+            atMost: 85,
+          },
           {
             title: "thousands of instructions for an allowed check with blockFor",
             contender: WITH_BLOCK,
@@ -76,14 +82,14 @@ type Ask = (key: string) => Promise<unknown>;
 async function runContenders<Result>(
   { client }: RedisServer,
   limit: number,
-  run: (name: string, ask: Ask) => Promise<Result>,
+  run: (name: string, ask: Ask, busyMs?: number) => Promise<Result>,
 ): Promise<Result[]> {
   await client.flushall();
   const peer = new RateLimiterRedis({ storeClient: client, points: limit, duration: 600 });
   const results = [await run(FLEXIBLE, (key) => peer.consume(key))];
 
   for (const subject of createSubjects(limit)) {
-    const { name, policy, ask = (limiter, key) => limiter.check(key) } = subject;
+    const { name, policy, busyMs, ask = (limiter, key) => limiter.check(key) } = subject;
     await client.flushall();
     const limiter = createLimiter({
       store: redisStore({ client }),
@@ -91,7 +97,7 @@ async function runContenders<Result>(
     });
     try {
       results.push(
-        await run(name, (key) => ask(limiter, { policy: "api", key }).then(requireAllowed)),
+        await run(name, (key) => ask(limiter, { policy: "api", key }).then(requireAllowed), busyMs),
       );
     } finally {
       await limiter.close();
@@ -100,14 +106,23 @@ async function runContenders<Result>(
   return results;
 }
 
-async function measure(contender: string, redis: CountedRedis, ask: Ask): Promise<Measurement> {
+async function measure(
+  contender: string,
+  redis: CountedRedis,
+  ask: Ask,
+  busyMs = 0,
+): Promise<Measurement> {
+  // The first calls load scripts, which may take longer than their timeout.
+  await eventually(() => Promise.all(KEYS.map(ask)));
+  const untilMs = performance.now() + busyMs;
+  while (performance.now() < untilMs) await Promise.all(KEYS.map(ask));
+
   const columns: Column[] = [];
   for (const { title, size } of GROUPS) {
     const askAll = async () => {
       for (let from = 0; from < KEYS.length; from += size)
         await Promise.all(KEYS.slice(from, from + size).map(ask));
     };
-    // The first calls load scripts, which may take longer than their timeout.
     await eventually(askAll);
     redis.instructions();
     for (let pass = 0; pass < PASSES; pass += 1) await askAll();
@@ -118,7 +133,7 @@ async function measure(contender: string, redis: CountedRedis, ask: Ask): Promis
 }
 
 function answerInstructions(section: Section): Answer {
-  const names = ["token bucket", "sliding window", "bucket and daily quota"];
+  const names = [BUSY, "token bucket", "bucket and daily quota"];
   const formatRow = (name: string) => {
     const cells = [ALONE, AT_ONCE].map((column) =>
       showCost(ratio(section, name, FLEXIBLE, column), "as many"),

@@ -21,12 +21,18 @@ interface Key {
 export interface Subject {
   readonly name: string;
   readonly policy: PolicyOptions;
+  /** For how long its keys get checks before they are measured. Default: 0. */
+  readonly busyMs?: number;
   /** Default: a check. */
   ask?(limiter: Limiter, key: Key): Promise<Verdict>;
 }
 
 /** Large enough that nothing is denied. */
 export const LIMIT = 1_000_000;
+
+export const BUSY = "sliding window, busy key";
+/** Long enough that only a few checks start a span, even under valgrind. */
+const BUSY_WINDOW_MS = 20_000;
 
 export const WITH_BLOCK = "token bucket with blockFor";
 
@@ -36,12 +42,19 @@ export function createSubjects(limit: number): Subject[] {
   const day = fixedWindow({ name: "day", limit, window: "1d" });
 
   return [
+    {
+      name: BUSY,
+      policy: { limits: [slidingWindow({ limit, window: `${BUSY_WINDOW_MS}ms` })] },
+      busyMs: BUSY_WINDOW_MS,
+    },
+    {
+      name: "sliding window, one span",
+      policy: { limits: [slidingWindow({ limit, window: "1h" })] },
+    },
     { name: "token bucket", policy: { limits: [bucket] } },
     { name: "fixed window", policy: { limits: [day] } },
-    { name: "sliding window", policy: { limits: [slidingWindow({ limit, window: "1m" })] } },
     { name: "calendar window", policy: { limits: [month] } },
     { name: "bucket and daily quota", policy: { limits: [bucket, day] } },
-    { name: "bucket and monthly quota", policy: { limits: [bucket, month] } },
     { name: WITH_BLOCK, policy: { limits: [bucket], blockFor: "1m" } },
     {
       name: "sliding log",

@@ -33,13 +33,16 @@ export function mainPage(
     "# Benchmarks",
     "How fast is Tidegate beside other rate limiters, and how well does it keep a limit? The first chart divides " +
       "Tidegate's result by that of another limiter. Above 1 ×, Tidegate is better, and below 1 ×, it is worse.",
+    "Its upper group measures the [first example](../README.md#a-first-limit), `{ limit, window }`, beside the " +
+      "first example of each other limiter. Ours is a sliding window, and theirs are fixed windows. Each check " +
+      "has a new key string, and the keys have been busy for a whole window.",
     picture(ratiosChart(answers), "ratios"),
     summary.join("\n"),
     `This page is written from one run of \`${command}\` on ${day}, at commit ${commit}: ${machine}.`,
     "All processes share that machine, so trust the ratios more than the rates. Contenders run in turn, over several " +
       "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars.",
     "Ratios vary with the machine and the version of Node: between 0.8 and 1.3 ×, one run does not show which " +
-      "limiter is faster, and the lead with 64 concurrent checks on Redis can fall to 2 ×.",
+      "limiter is faster.",
     ...answers.flatMap(({ question, text, name, chart, section, page }) => [
       `## ${question}`,
       `${text} [Details](measurements/${page}#${anchorOf(section.title)}).`,
@@ -65,8 +68,8 @@ export function ratiosChart(answers: readonly Answer[]): Chart {
 function comparisonsOf(answers: readonly Answer[]) {
   const all = answers.flatMap(({ comparisons = [] }) => comparisons);
   return {
-    leading: all.filter(({ leads }) => leads),
-    others: all.filter(({ leads }) => !leads).sort((a, b) => b.ratio - a.ratio),
+    leading: all.filter(({ headline }) => headline),
+    others: all.filter(({ headline }) => !headline).sort((a, b) => b.ratio - a.ratio),
   };
 }
 

@@ -13,10 +13,10 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
       "bucket, that is its capacity plus its refill during [the test](tables.md#exactness).",
   },
   instructions: {
-    title: "A penalty costs Redis little until it applies",
+    title: "A check costs Redis little",
     text:
-      "Most checks under `blockFor` are allowed, so those must stay cheap. Compare them with [other " +
-      "checks](tables.md#instructions-of-redis).",
+      "That must also hold for a busy sliding window, and for the allowed checks under `blockFor`. Compare them " +
+      "with [other checks](tables.md#instructions-of-redis).",
   },
   broadcast: {
     title: "A large burst of checks is served",
@@ -71,10 +71,11 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
   },
   latency: {
     title: "The service answers quickly under a steady load",
-    text:
-      "The service gets [3,000 calls a second](tables.md#service-at-3000-requests-a-second). Its p99 misses " +
-      "the target in some runs, depending on whether a full garbage collection of 10 to 22 ms falls into a " +
-      "round of three seconds.",
+    text: "The service gets [3,000 calls a second](tables.md#service-at-3000-requests-a-second), and counts in Redis.",
+  },
+  heap: {
+    title: "Accepted input fits into the heap",
+    text: "No object may outgrow the room that [its estimate](tables.md#sizes-that-guard-the-heap) reserves.",
   },
   "cold-start": {
     title: "A cold start takes little processor time",

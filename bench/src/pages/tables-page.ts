@@ -1,11 +1,11 @@
 // The text of docs/measurements/tables.md: an introduction, the contents, and the tables in groups.
 
 import type { Benchmark, Run } from "../benchmark.ts";
+import { WINDOW_MS } from "../first-example/settings.ts";
 import { anchorOf, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
 
 const INTRODUCTION = [
-  "These figures are from the same run as the [benchmarks](../benchmarks.md), which name the machine. " +
-    "[Another table](features.md) has the cost of each feature.",
+  "These figures are from the same run as the [benchmarks](../benchmarks.md), which name the machine.",
   "## How to read a table",
   "Each row is a *contender*, which runs in a process of its own. Unless a caption says otherwise, the " +
     "limits are so high that no check is denied.",
@@ -25,28 +25,30 @@ const LEGEND = [
 /** The parts of the page. Each has the tables of some benchmarks, and a text that applies to all of them. */
 const GROUPS = [
   {
+    title: "The first example in memory",
+    benchmarks: ["memory", "middleware"],
+    text:
+      "Tidegate has a sliding window with its default settings, and the others their fixed windows. A window " +
+      `lasts ${WINDOW_MS / 1_000} s, so that the warm-up fills it, and each check has a new key string. The ` +
+      "middlewares use their default keys and headers: Tidegate sends two `RateLimit` fields, and the others " +
+      "three `X-RateLimit` fields.\n\nTidegate is slower than shown here if you use `skip`, a list of " +
+      "policies, a policy function or an async key, because those need promises.",
+  },
+  {
+    title: "The first example on Redis",
+    benchmarks: ["servers"],
+    text:
+      "The requests a second that a whole server answers, if Redis checks each of them. More is better. The " +
+      "settings are as above, but Tidegate has a `timeout` of one second, and express-rate-limit uses " +
+      "rate-limit-redis. Each connection has one request in flight. The load generator is a Node process, " +
+      "which shares the machine with the server and Redis.",
+  },
+  {
     title: "The library with Redis",
-    benchmarks: ["central", "instructions", "batching", "broadcast"],
+    benchmarks: ["central", "instructions", "broadcast"],
     text:
       "Checks that run at the same time share one call to Redis, so Tidegate's speed depends on how many are " +
       "in flight. On a Cluster, each key needs a call of its own.",
-  },
-  {
-    title: "The library in memory",
-    benchmarks: ["memory"],
-    text:
-      "Without a store, a check never leaves the process. These tables measure a loop that does nothing but " +
-      "check.",
-  },
-  {
-    title: "Middleware",
-    benchmarks: ["middleware"],
-    text:
-      "We time each middleware from its call until it passes the request on, with the framework's own " +
-      "request and response but no socket. Each counts 1,000 IPv4 clients in a fixed window in memory, and " +
-      "uses its default key and headers. Tidegate sets two `RateLimit` fields, and the others three " +
-      "`X-RateLimit` fields.\n\nTidegate is slower than shown here if you use `skip`, a list of policies, " +
-      "a policy function or an async key, because those need promises.",
   },
   {
     title: "A limit shared by two processes",
@@ -54,25 +56,21 @@ const GROUPS = [
     text: "This test measures correctness instead of speed: do concurrent requests get past a limit in Redis?",
   },
   {
-    title: "Algorithms and kinds of calls",
-    benchmarks: ["algorithms", "calls"],
-    text: "These tables compare Tidegate with itself, to show how much your choice of algorithm or call costs.",
-  },
-  {
     title: "The service",
     benchmarks: ["service", "latency"],
     text:
       "The service is Tidegate as a separate server. throttlecrab, gubernator and envoyproxy/ratelimit are " +
-      "other such servers. Unless a caption says otherwise, each server counts in memory and has one core, and " +
-      "the load generator has another. Each contender must allow a request and deny one before it is timed, " +
+      "other such servers. Tidegate has a token bucket. Unless a caption says otherwise, each server counts in " +
+      "memory and has one core, and the load generator has another. Each contender must allow a request and " +
+      "deny one before it is timed, " +
       "and the run fails unless it counts every timed request. Compare only the rows of one table, since the " +
       "machine's speed varies between tables.\n\n**The ratios in this group put Tidegate " +
       "first:** they divide the figure of the first row by that of each other row. In a table of rates, 2.00 × " +
       "beside throttlecrab means that Tidegate is twice as fast, and 0.50 × that it is half as fast.",
   },
   {
-    title: "Memory use and start-up time",
-    benchmarks: ["size", "start"],
+    title: "Memory use",
+    benchmarks: ["size", "heap"],
     text: "To estimate your memory use, multiply the bytes of a key by the number of your active keys.",
   },
 ];

@@ -1,6 +1,6 @@
 // Writes the pages and charts of one whole run.
 
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Benchmark, Run } from "../benchmark.ts";
 import { drawChart } from "../report/chart.ts";
@@ -8,6 +8,7 @@ import { foldVerdicts, linkToVerdicts, sectionToMarkdown } from "../report/markd
 import { replacePart } from "../report/page.ts";
 import type { Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
+import { headline } from "./headline.ts";
 import { mainPage, ratiosChart } from "./main-page.ts";
 import { promisesPage } from "./promises-page.ts";
 import { requireGroups, tablesPage } from "./tables-page.ts";
@@ -17,6 +18,7 @@ const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
 /** Checks that the handwritten pages have their places, before a run takes its time. @throws if one is missing. */
 export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
   requireGroups(benchmarks);
+  withPart(root, "README.md", "headline", "");
   for (const { name, page } of benchmarks) {
     if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
   }
@@ -31,7 +33,9 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
   });
   const sections = benchmarks.flatMap(sectionsOf);
   write(root, "docs/benchmarks.md", wrapProse(mainPage(run, answers, sections)));
+  write(root, "README.md", withPart(root, "README.md", "headline", headline(answers)));
   write(root, "docs/pictures/ratios.svg", drawChart(ratiosChart(answers)));
+  rmSync(join(root, "docs/pictures/benchmarks"), { recursive: true, force: true });
   for (const { name, chart } of answers) {
     write(root, `docs/pictures/benchmarks/${name}.svg`, drawChart(chart));
   }

@@ -88,19 +88,26 @@ export async function measureInTurn(options: {
   readonly args: readonly string[];
   readonly rounds: number;
   readonly warmUpRounds?: number;
+  /** How often all this is done, each time with new processes. Default: 1. */
+  readonly starts?: number;
   readonly request: Readonly<Record<string, unknown>>;
 }): Promise<Record<string, number>[][]> {
-  const { file, names, args, rounds, warmUpRounds = 2, request } = options;
+  const { file, names, args, rounds, warmUpRounds = 2, starts = 1, request } = options;
   for (const name of names) await verifyContender(name, file, [name, ...args]);
 
-  const contenders: Contender[] = [];
-  try {
-    for (const name of names) contenders.push(await startContender(name, file, [name, ...args]));
-    await interleave(contenders, warmUpRounds, request);
-    return await interleave(contenders, rounds, request);
-  } finally {
-    await Promise.all(contenders.map((contender) => contender.stop()));
+  const results = names.map((): Record<string, number>[] => []);
+  for (let start = 0; start < starts; start += 1) {
+    const contenders: Contender[] = [];
+    try {
+      for (const name of names) contenders.push(await startContender(name, file, [name, ...args]));
+      await interleave(contenders, warmUpRounds, request);
+      const measured = await interleave(contenders, rounds, request);
+      for (const [index, own] of measured.entries()) results[index]!.push(...own);
+    } finally {
+      await Promise.all(contenders.map((contender) => contender.stop()));
+    }
   }
+  return results;
 }
 
 function answerOf<K extends Answer["kind"]>(

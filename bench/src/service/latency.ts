@@ -1,121 +1,95 @@
-// Measures services at a steady 3,000 requests a second, sent by ghz from 50 callers over one connection: Tidegate
-// alone for 110,000 requests, and then beside envoyproxy/ratelimit.
+// Measures services on Redis at a steady 3,000 gRPC calls a second: Tidegate with two senders, and then beside
+// envoyproxy/ratelimit.
 
-import { execFile } from "node:child_process";
-import { promisify } from "node:util";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
-import { HERE } from "../against/checkout.ts";
-import type { Benchmark, Effort } from "../benchmark.ts";
+import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { CHECK_LIMIT_PATH } from "../grpc/messages.ts";
-import { count } from "../report/figures.ts";
-import type { Column, Measurement, Section } from "../report/section.ts";
+import { startContender } from "../process/contender.ts";
+import { barsOf, count, showCost, shown } from "../report/figures.ts";
+import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { AMPLE } from "./limits.ts";
 import { CPU, observe, ratioBound, verify } from "./measure.ts";
 import { ENVOY_ONE, ENVOY_RATELIMIT } from "./names.ts";
-import { programOf } from "./peers.ts";
-import { asService, configurationOf, type Peer, startEnvoyRatelimit } from "./servers.ts";
+import type { Load, Timing } from "./senders.ts";
+import {
+  asService,
+  configurationOf,
+  type Peer,
+  type Service,
+  startEnvoyRatelimit,
+} from "./servers.ts";
 import { checkLimitTarget, ENVOY_PATH, envoyTarget, type Target } from "./targets.ts";
 
+const SENDERS_FILE = new URL("./senders.ts", import.meta.url);
 const PER_SECOND = 3_000;
-const REQUESTS = 110_000;
-/** A tenth as many requests are sent before, for V8 to optimize the service's code. */
-const WARM_UP = 0.1;
+const MAX_MEAN_MS = 1.57;
+/** V8 optimizes the code of the service and of the sender during these calls. */
+const WARM_UP_CALLS = 15_000;
 const P99 = "p99";
+const LIGHT = "Tidegate, from a light sender";
+const GHZ = "Tidegate, from ghz";
 
-/** ghz picks one of 1,000 keys for each call. */
-const KEY = "user:{{randomInt 0 1000}}";
-const CHECK_LIMIT_CALL = {
-  path: CHECK_LIMIT_PATH,
-  data: { policy: AMPLE.name, key: KEY },
-};
-const ENVOY_CALL = {
-  // envoyproxy/ratelimit has no reflection, from which ghz could read the schema.
-  proto: `${HERE}packages/server/proto/envoy/service/ratelimit/v3/rls.proto`,
-  path: ENVOY_PATH,
-  data: { domain: "edge", descriptors: [{ entries: [{ key: AMPLE.name, value: KEY }] }] },
-};
-
-/** A target, and its call as ghz sends it. */
-interface Subject {
+/** A target, and the load that it gets. */
+interface Subject extends Pick<Load, "sender" | "port" | "path"> {
   readonly target: Target;
-  readonly port: number;
-  readonly call: { readonly proto?: string; readonly path: string; readonly data: object };
-}
-
-/** The part of ghz' JSON report that the benchmark shows. Times are in nanoseconds. */
-interface Report {
-  readonly average: number;
-  readonly rps: number;
-  readonly latencyDistribution: readonly { percentage: number; latency: number }[];
-  readonly statusCodeDistribution: Readonly<Record<string, number>>;
 }
 
 export const latencyBenchmark: Benchmark = {
   name: "latency",
   async *run(effort) {
-    const servers: { stop(): Promise<void> }[] = [];
-    const keep = <Started extends (typeof servers)[number]>(server: Started) => {
-      servers.push(server);
-      return server;
-    };
-    const startService = async (yaml: string) => {
-      const service = asService(keep(await startTidegate(yaml)));
-      return { ...service, port: service.grpcPort };
-    };
-    try {
-      const inMemory = await startService(configurationOf());
-      const onRedis = await startService(configurationOf(keep(await startRedis())));
-      const subjects = Object.entries({ "in memory": inMemory, "with Redis": onRedis }).map(
-        ([name, service]): Subject => {
-          const target = { ...checkLimitTarget(service), name };
-          return { target, port: service.port, call: CHECK_LIMIT_CALL };
-        },
-      );
-      yield await longSection(subjects, effort);
+    await using cleanUps = new AsyncDisposableStack();
+    const keep = <Started extends { stop(): Promise<void> }>(server: Started) =>
+      cleanUps.adopt(server, () => server.stop());
 
-      const envoy = keep(await startEnvoyRatelimit(keep(await startRedis()), { isPinned: false }));
-      yield await comparisonSection(onRedis, envoy, effort);
-    } finally {
-      for (const server of servers.toReversed()) await server.stop();
-    }
+    const service = asService(keep(await startTidegate(configurationOf(keep(await startRedis())))));
+    yield await sendersSection(service, effort);
+
+    const envoy = keep(await startEnvoyRatelimit(keep(await startRedis()), { isPinned: false }));
+    yield await comparisonSection({ ...service, port: service.grpcPort }, envoy, effort);
   },
+  answer: ([senders, comparison]) => [answerLatency(senders!, comparison!)],
 };
 
-async function longSection(subjects: readonly Subject[], { quick }: Effort): Promise<Section> {
-  const requests = quick ? PER_SECOND : REQUESTS;
+async function sendersSection(service: Service, { quick }: Effort): Promise<Section> {
+  const call = { port: service.grpcPort, path: CHECK_LIMIT_PATH };
+  const subjects: Subject[] = [
+    { ...call, sender: "light", target: { ...checkLimitTarget(service), name: LIGHT } },
+    { ...call, sender: "ghz", target: { ...checkLimitTarget(service), name: GHZ } },
+  ];
+  const size = quick ? { rounds: 1, calls: PER_SECOND } : { rounds: 5, calls: 22_000 };
   return {
     title: `Service at ${count(PER_SECOND)} requests a second`,
     how:
-      "The time that Tidegate's service takes to answer under a steady load. Less is better. The load is " +
-      `\`ghz --rps ${PER_SECOND} -n ${requests} -c 50\` over one gRPC connection, with 1,000 keys. Here the ` +
-      "service, Redis and the load generator share the machine's cores. No call failed, and none was allowed " +
-      "without a count. With Redis, the policy has a `timeout` of one second.",
-    valuesTitle: "mean latency",
-    measurements: await measureSteady(subjects, { rounds: 1, requests }),
-    bounds: subjects.map(({ target: { name } }) => {
-      const title = `${name}, ${count(requests)} calls without an error: mean latency`;
-      return { title, contender: name, atMost: 2 };
+      "The time that the service takes to answer `CheckLimit` with Redis, under a steady load. Less is better. " +
+      `Each sender makes ${count(size.rounds * size.calls)} calls for 1,000 keys over one connection, with up to ` +
+      "50 in flight. No call failed, and none was allowed without a count.\n\nThe service, Redis and the sender " +
+      "share the machine's cores, so a latency includes the sender's own work and its wait for a core. ghz is a " +
+      "whole gRPC client. The light sender writes ready-made frames once a millisecond.",
+    valuesTitle: "mean latency, median [min – max]",
+    measurements: await measureSteady(subjects, size),
+    bounds: [LIGHT, GHZ].map((contender) => {
+      return { title: `${contender}: mean latency`, contender, atMost: MAX_MEAN_MS };
     }),
   };
 }
 
 async function comparisonSection(ours: Peer, envoy: Peer, effort: Effort): Promise<Section> {
+  const call = { sender: "light", path: ENVOY_PATH } as const;
   const subjects = [
-    { target: envoyTarget(ENVOY_ONE, ours), port: ours.port, call: ENVOY_CALL },
-    { target: envoyTarget(ENVOY_RATELIMIT, envoy), port: envoy.port, call: ENVOY_CALL },
+    { ...call, target: envoyTarget(ENVOY_ONE, ours), port: ours.port },
+    { ...call, target: envoyTarget(ENVOY_RATELIMIT, envoy), port: envoy.port },
   ];
-  const requests = (PER_SECOND * 10 * effort.sliceMs) / 1_000;
+  const size = effort.quick ? { rounds: 1, calls: PER_SECOND } : { rounds: 5, calls: 9_000 };
   const load = `with Redis, at ${count(PER_SECOND)} a second`;
   const pair = { contender: ENVOY_ONE, against: ENVOY_RATELIMIT };
   return {
     title: `Service at ${count(PER_SECOND)} requests a second, beside ${ENVOY_RATELIMIT}`,
     how:
-      "The same steady load, with calls of Envoy's rate limit API. Less is better. Each server counts in a " +
-      `Redis of its own, whose processor time is not included. A round has ${count(requests)} calls.`,
+      "The same load from the light sender, with calls of Envoy's rate limit API. Less is better. Each server " +
+      `counts in a Redis of its own, whose processor time is not included. A round has ${count(size.calls)} calls.`,
     valuesTitle: "mean latency, median [min – max]",
-    measurements: await measureSteady(subjects, { rounds: effort.rounds, requests }),
+    measurements: await measureSteady(subjects, size),
     comparator: ENVOY_ONE,
     isInverse: true,
     bounds: [
@@ -126,61 +100,61 @@ async function comparisonSection(ours: Peer, envoy: Peer, effort: Effort): Promi
   };
 }
 
-/** Measures the subjects in turn, in the other direction every other round. A round has so many requests. */
+/** Measures the subjects in turn, in the other direction every other round. A round has so many calls. */
 async function measureSteady(
   subjects: readonly Subject[],
-  { rounds, requests }: { readonly rounds: number; readonly requests: number },
+  { rounds, calls }: { readonly rounds: number; readonly calls: number },
 ): Promise<Measurement[]> {
+  await using cleanUps = new AsyncDisposableStack();
+  const senders = await startContender("senders", SENDERS_FILE, []);
+  cleanUps.defer(senders.stop);
+  const send = async ({ target, ...call }: Subject, calls: number) => {
+    const load: Load = { ...call, calls, perSecond: PER_SECOND };
+    const { result, cpuUs } = await observe(target, calls, () => senders.measure({ load }));
+    return { ...(result as Timing), cpuUs };
+  };
+
   for (const subject of subjects) {
     await verify(subject.target);
-    await sendSteadily(subject, Math.round(WARM_UP * rounds * requests));
+    await send(subject, Math.min(WARM_UP_CALLS, calls));
   }
 
   const rows = subjects.map((subject) => ({ subject, results: [] as Result[] }));
   for (let round = 0; round < rounds; round += 1) {
     for (const { subject, results } of round % 2 === 0 ? rows : rows.toReversed())
-      results.push(await sendSteadily(subject, requests));
+      results.push(await send(subject, calls));
   }
-
-  return rows.map(({ subject, results }) => {
-    const all = (field: keyof Result) => results.map((result) => result[field]);
-    const columns: Column[] = [
-      { title: "p50", unit: "ms", value: median(all("p50Ms")) },
-      { title: P99, unit: "ms", value: median(all("p99Ms")) },
-      { title: CPU, unit: "µs", value: median(all("cpuUs")) },
-      { title: "rate reached", unit: "per second", value: median(all("perSecond")) },
-    ];
-    return { contender: subject.target.name, unit: "ms", values: all("meanMs"), columns };
-  });
+  return rows.map(({ subject, results }) => summarize(subject.target.name, results));
 }
 
-type Result = Record<"meanMs" | "p50Ms" | "p99Ms" | "cpuUs" | "perSecond", number>;
+type Result = Timing & { readonly cpuUs: number };
 
-async function sendSteadily(subject: Subject, requests: number): Promise<Result> {
-  const { result, cpuUs } = await observe(subject.target, requests, () => ghz(subject, requests));
-  const percentileMs = (percentage: number) => {
-    return result.latencyDistribution.find((one) => one.percentage === percentage)!.latency / 1e6;
-  };
-  const meanMs = result.average / 1e6;
-  return { meanMs, p50Ms: percentileMs(50), p99Ms: percentileMs(99), cpuUs, perSecond: result.rps };
-}
-
-async function ghz({ port, call }: Subject, requests: number): Promise<Report> {
-  const args = [
-    "--insecure",
-    "--format=json",
-    ...(call.proto === undefined ? [] : [`--proto=${call.proto}`]),
-    `--call=${call.path.slice(1)}`,
-    `--data=${JSON.stringify(call.data)}`,
-    `--rps=${PER_SECOND}`,
-    `--total=${requests}`,
-    "--concurrency=50",
-    "--connections=1",
-    `127.0.0.1:${port}`,
+function summarize(contender: string, results: readonly Result[]): Measurement {
+  const all = (field: keyof Result) => results.map((result) => result[field]);
+  const columns: Column[] = [
+    { title: "p50", unit: "ms", value: median(all("p50Ms")) },
+    { title: P99, unit: "ms", value: median(all("p99Ms")) },
+    { title: CPU, unit: "µs", value: median(all("cpuUs")) },
+    { title: "sender CPU per request", unit: "µs", value: median(all("senderUs")) },
+    { title: "rate reached", unit: "per second", value: median(all("perSecond")) },
   ];
-  const { stdout } = await promisify(execFile)(programOf("ghz"), args, { maxBuffer: 2 ** 28 });
-  const report = JSON.parse(stdout) as Report;
-  if (report.statusCodeDistribution.OK !== requests)
-    throw new Error(`some calls failed: ${JSON.stringify(report.statusCodeDistribution)}`);
-  return report;
+  return { contender, unit: "ms", values: all("meanMs"), columns };
+}
+
+function answerLatency(senders: Section, comparison: Section): Answer {
+  return {
+    question: "How long does the service take to answer?",
+    text:
+      `At ${count(PER_SECOND)} gRPC calls a second with Redis, a call takes **${shown(senders, LIGHT)}** on ` +
+      `average. ghz measures ${shown(senders, GHZ)}, which includes more work of its own on the same cores. ` +
+      "With calls of Envoy's API, the mean is " +
+      `${showCost(ratio(comparison, ENVOY_ONE, ENVOY_RATELIMIT), `that of ${ENVOY_RATELIMIT}`)}.`,
+    name: "grpc-latency",
+    chart: {
+      title: "Mean latency with Redis",
+      hint: "less is better",
+      groups: [barsOf(senders), barsOf(comparison)],
+    },
+    section: senders,
+  };
 }

@@ -12,6 +12,7 @@ type ProgramName =
   | "esbuild"
   | "bottleneck"
   | "hono-rate-limiter"
+  | "rate-limit-redis"
   | "@upstash/redis"
   | "@upstash/ratelimit"
   | "throttlecrab"

@@ -71,14 +71,16 @@ export function envoyTarget(name: string, server: Peer, further: readonly string
     name,
     server,
     request(limit) {
-      const descriptors = [limit.name, ...further].map((key) => {
-        const entry = encodeFields([key, KEY]);
-        return encodeField(2, encodeFields([entry]));
-      });
-      const message = Buffer.concat([encodeField(1, "edge"), ...descriptors]);
+      const message = encodeEnvoyRequest([limit.name, ...further], KEY);
       return grpcRequest({ ...call, message }, MANY);
     },
   };
+}
+
+/** Encodes a request with a descriptor for each key, all with the same value. */
+export function encodeEnvoyRequest(keys: readonly string[], value: string): Buffer {
+  const descriptors = keys.map((key) => encodeField(2, encodeFields([encodeFields([key, value])])));
+  return Buffer.concat([encodeField(1, "edge"), ...descriptors]);
 }
 
 function isAllowedByEnvoyApi(response: Buffer): boolean {

@@ -1,22 +1,16 @@
 // `npm run explore -- faults`: runs every fault under every coordination and failure policy on real servers, and
-// writes the tables of docs/measurements/faults.md.
-// `--coordination hybrid` writes only that table. `--only NAME` runs some faults and writes nothing. `--outage 3m` runs
-// one long outage and prints the heap use.
+// prints a line for each. `--coordination hybrid` and `--only NAME` run a part of them. `--outage 3m` runs one long
+// outage and prints the heap use.
 
-import { readFileSync, writeFileSync } from "node:fs";
-import { cpus } from "node:os";
-import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { parseDuration } from "../../../packages/tidegate/src/options/duration.ts";
 import { FAULTS } from "./faults.ts";
 import { Nodes } from "./nodes.ts";
 import { COORDINATIONS, MODES, monotonicMs } from "./orders.ts";
-import { lineOf, type Row, rowsOf, tablesOf } from "./rows.ts";
+import { lineOf, type Row, rowsOf } from "./rows.ts";
 import { type RunOptions, runFault } from "./run-fault.ts";
 
 const NODES = 3;
-const PAGE = fileURLToPath(new URL("../../../docs/measurements/faults.md", import.meta.url));
-const TABLE_END = "<!-- end of the table -->";
 
 const { values: flags } = parseOptions();
 const OPTIONS: RunOptions = {
@@ -65,18 +59,15 @@ function fail(message: string): never {
   process.exit(2);
 }
 
-/** Runs the faults, and writes the table if all of them ran. Returns whether there was a problem. */
+/** Runs the faults. Returns whether there was a problem. */
 async function runAll(): Promise<boolean> {
   let failed = false;
   for (const coordination of coordinations) {
-    const rows: Row[] = [];
     for (const fault of faults) {
-      const faultRows = rowsOf(await runFault(fault, nodes, { ...OPTIONS, coordination }));
-      printRows(faultRows);
-      rows.push(...faultRows);
+      const rows = rowsOf(await runFault(fault, nodes, { ...OPTIONS, coordination }));
+      printRows(rows);
+      failed ||= hasErrors(rows);
     }
-    if (flags.only === undefined) writeTable(coordination, rows);
-    failed ||= hasErrors(rows);
   }
   return failed;
 }
@@ -124,22 +115,6 @@ async function runLongOutage(lastsMs: number): Promise<boolean> {
       `${megabytes(lateBytes)} MB in the last`,
   );
   return hasErrors(rows);
-}
-
-/** Replaces the text between the two markers of this coordination's table. */
-function writeTable(coordination: string, rows: readonly Row[]): void {
-  const page = readFileSync(PAGE, "utf8");
-  const begin = `<!-- table: npm run explore -- faults --coordination ${coordination} -->`;
-  const [before, rest] = page.split(begin);
-  if (!rest?.includes(TABLE_END)) throw new Error(`${PAGE} has no ${begin}`);
-
-  const asked = rows.reduce((sum, row) => sum + row.asked, 0).toLocaleString("en");
-  const day = new Date().toISOString().slice(0, 10);
-  const setup =
-    `${NODES} nodes, ${asked} checks, on ${day}. Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
-    `${cpus().length} × ${cpus()[0]?.model.trim() ?? "CPU"}.`;
-  const after = rest.slice(rest.indexOf(TABLE_END));
-  writeFileSync(PAGE, `${before}${begin}\n\n${setup}\n\n${tablesOf(rows)}\n\n${after}`);
 }
 
 function elapsedSeconds(): string {

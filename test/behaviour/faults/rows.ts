@@ -1,5 +1,4 @@
-// Turns a run of the fault suite into measurements: one row for each failure policy. The rows are printed as lines for
-// the terminal, and merged into the table of docs/measurements/faults.md, which explains its columns.
+// Turns a run of the fault suite into measurements: one row for each failure policy. Each row is printed as a line.
 
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import { monotonicMs } from "./orders.ts";
@@ -29,22 +28,15 @@ export interface Row {
   readonly wrong: readonly string[];
   /** Probes per node and second while the store was down. */
   readonly probesPerSecond: number;
-  /** Store calls that ended per node and second meanwhile, including probes and earlier calls. */
-  readonly callsPerSecond: number;
-  /** Connection attempts per node and second; NaN if unknown. */
-  readonly connectsPerSecond: number;
   /** Time until the last node had a decision of the store for the last shared key. */
   readonly recoveredMs: number;
   /** Units charged in Redis although the failure policy had already decided. */
   readonly takenUnanswered: number;
 }
 
-/** Sources of decisions that a failure policy made in place of the store. */
-const DEGRADED_SOURCES = ["fail-open", "fail-closed", "fallback"];
-
 /** Measures a run. Returns a row for each failure policy. */
 export function rowsOf(run: Run): Row[] {
-  const { fault, options, downAtMs, downMs, endedAtMs, heard } = run;
+  const { fault, options, downAtMs, downMs, endedAtMs } = run;
   // Turns a count of all nodes over the whole outage into a rate per node and second.
   const toRate = 1_000 / downMs / run.reports.length;
   return options.modes.map((mode) => {
@@ -53,7 +45,6 @@ export function rowsOf(run: Run): Row[] {
     const waits = sorted(reports.flatMap(({ waitsMs }) => waitsMs));
     const p999Ms = waits[Math.ceil(waits.length * 0.999) - 1] ?? 0;
     const recovered = reports.flatMap(({ recoveredAtMs }) => Object.values(recoveredAtMs));
-    const calls = sumOf(run.reports.flatMap(({ calls }) => Object.values(calls)));
     const probes = sumOf(
       run.reports.map((report) => probesOf(report, downAtMs, downAtMs + downMs)),
     );
@@ -71,9 +62,6 @@ export function rowsOf(run: Run): Row[] {
       degraded: outageSharesOf(run, mode),
       wrong: [...wrongAnswers(run, mode), ...wrongNodes(run)],
       probesPerSecond: probes * toRate,
-      callsPerSecond: calls * toRate,
-      // The traffic was counted for a quarter of the outage.
-      connectsPerSecond: 4 * (heard?.connections ?? Number.NaN) * toRate,
       recoveredMs: Math.max(...recovered.map((atMs) => atMs - endedAtMs), 0),
       takenUnanswered: lostCounters ? 0 : chargedOf(reports) - inTimeOf(reports),
     };
@@ -103,66 +91,14 @@ function outageSharesOf(run: Run, mode: OnStoreFailure): Record<string, number> 
   return Object.fromEntries(Object.entries(shares).map(([source, count]) => [source, count / all]));
 }
 
-/** Returns the highest value among the failure policies. */
-type Highest = (read: (row: Row) => number) => number;
-
-/** The cells of a table, by the title of their column. */
-type Columns = Readonly<Record<string, (max: Highest) => string>>;
-
-const MAIN_COLUMNS: Columns = {
-  "wrong answers": (max) => max((row) => row.wrong.length).toFixed(0),
-  "slowest answer (ms)": (max) => max((row) => row.longestMs).toFixed(0),
-  "event loop stalled (ms)": (max) => max((row) => row.stallMs).toFixed(0),
-  "time to recover (ms)": (max) => max((row) => row.recoveredMs).toFixed(0),
-};
-
-const FURTHER_COLUMNS: Columns = {
-  "p99.9 beyond the timeout (ms)": (max) => max((row) => row.beyondMs).toFixed(0),
-  "answered by the failure policy": (max) => percent(max(degradedShareOf)),
-  "cached denials": (max) => percent(max((row) => row.degraded.cache ?? 0)),
-  "probes/s": (max) => max((row) => row.probesPerSecond).toFixed(1),
-  "calls/s": (max) => max((row) => row.callsPerSecond).toFixed(1),
-  "connection attempts/s": (max) => {
-    const connects = max((row) => row.connectsPerSecond);
-    return Number.isNaN(connects) ? "–" : connects.toFixed(1);
-  },
-  "units charged late": (max) => String(max((row) => row.takenUnanswered)),
-};
-
-/** Writes the main table as Markdown, and a folded one with the further figures. */
-export function tablesOf(rows: readonly Row[]): string {
-  return [
-    tableOf(rows, MAIN_COLUMNS),
-    "<details>\n<summary>More figures for each fault</summary>",
-    tableOf(rows, FURTHER_COLUMNS),
-    "</details>",
-  ].join("\n\n");
-}
-
-/** Writes a table with one line for each fault. A cell has the highest value among the failure policies. */
-function tableOf(rows: readonly Row[], columns: Columns): string {
-  const titles = new Set(rows.map((row) => row.title));
-  const lines = [...titles].map((title) => {
-    const policies = rows.filter((row) => row.title === title);
-    const max: Highest = (read) => Math.max(...policies.map(read));
-    const cells = Object.values(columns).map((format) => format(max));
-    return `| ${title} | ${cells.join(" | ")} |`;
-  });
-  const head = `| fault | ${Object.keys(columns).join(" | ")} |`;
-  return [head, head.replaceAll(/[^|]+/g, "---"), ...lines].join("\n");
-}
-
-function degradedShareOf({ degraded }: Row): number {
-  return DEGRADED_SOURCES.reduce((sum, source) => sum + (degraded[source] ?? 0), 0);
-}
-
 function percent(share: number): string {
   return `${(100 * share).toFixed(share > 0 && share < 0.01 ? 1 : 0)} %`;
 }
 
 /** Summarizes a run in one line for the terminal. */
 export function lineOf(row: Row, startedMs: number): string {
-  const { title, mode, asked, wrong, longestMs, beyondMs, recoveredMs, degraded } = row;
+  const { title, coordination, mode, asked, wrong, longestMs, beyondMs, recoveredMs, degraded } =
+    row;
   const shares = Object.entries(degraded).map(([source, share]) => `${source} ${percent(share)}`);
   const seconds = ((monotonicMs() - startedMs) / 1_000).toFixed(0);
   const measurements =
@@ -170,7 +106,7 @@ export function lineOf(row: Row, startedMs: number): string {
     `p99.9 ${beyondMs.toFixed(1)} ms beyond the timeout, ${shares.join(", ")}`;
   const recovery =
     `back after ${recoveredMs.toFixed(0)} ms, ${row.takenUnanswered} taken late, ` +
-    `${row.probesPerSecond.toFixed(1)} probes/s`;
+    `${row.probesPerSecond.toFixed(1)} probes/s, event loop stalled for ${row.stallMs.toFixed(0)} ms`;
   const errors = wrong.map((error) => `\n    WRONG: ${error}`).join("");
-  return `[${seconds} s] ${title}, ${mode}: ${measurements}; ${recovery}${errors}`;
+  return `[${seconds} s] ${title}, ${coordination}, ${mode}: ${measurements}; ${recovery}${errors}`;
 }

@@ -2,8 +2,7 @@
 // connections under load, for their age and in a rolling restart, and compare the client's answers with the count in
 // Redis. Envoy has the configuration of docs/envoy.md.
 //
-// Each test notes its figures, which `--reporter=verbose` shows. They make up the table in
-// docs/measurements/closed-connections.md.
+// Each test notes its figures, which `--reporter=verbose` shows.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";

@@ -1,8 +1,8 @@
 // For a budget of tokens, Envoy Gateway calls the rate limit service twice: before the request with a cost of 0, and
 // after the response with the tokens that it used. Here Tidegate and the original, envoyproxy/ratelimit, each stand
 // behind a real Envoy, and get the same variables, limits and requests. Each case describes its outcome in words, which
-// must equal its row in docs/measurements/envoy-ratelimit.md. A request names the rules that count it by headers, such
-// as `tenant: "a"`, and each case has a letter of its own as the key.
+// must equal its entry in OUTCOMES. A request names the rules that count it by headers, such as `tenant: "a"`, and each
+// case has a letter of its own as the key.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -14,7 +14,6 @@ import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { beforeAll, describe, test } from "vitest";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
-import { read } from "../../tidy/repository-files.ts";
 import {
   actionsOf,
   containerVariables,
@@ -121,7 +120,37 @@ function endOf(unit: "day" | "year", seconds: string | null): string {
   return beyond < 60 ? `the end of the ${unit}` : `${seconds} s`;
 }
 
-/** The cases, by the first cell of their row. The header x-limit sets a limit through Envoy's metadata. */
+/**
+ * The outcomes with the original and with Tidegate. A caller has 1,000 tokens a year, and 10 answers of the model. The
+ * first three differ, as docs/coming-from/envoy-ratelimit.md describes.
+ */
+const OUTCOMES: Record<string, [original: string, tidegate: string]> = {
+  "Each answer costs 500 tokens": ["200 200 200 429", "200 200 429 429"],
+  "Two requests count against the budget of 10 answers, under a metadata limit of 0": [
+    "200 429, 8 left",
+    "429 429, 8 left",
+  ],
+  "In shadow mode, an answer exceeds a metadata limit of 100": ["200 429", "200 200"],
+  "A caller spends 150 under a metadata limit of 100, then Envoy stops sending that limit": [
+    "200 429, 850 left",
+    "200 429, 850 left",
+  ],
+  "A caller spends 5,000, then gets a metadata limit of 6,000": ["1000 left", "1000 left"],
+  "One answer counts against the budget of 10 answers, and exceeds the token budget": [
+    "9 left",
+    "9 left",
+  ],
+  "`Retry-After` if a budget per minute and a daily limit are used up": [
+    "the end of the day",
+    "the end of the day",
+  ],
+  "`x-ratelimit-reset` of an unused budget": ["the end of the year", "the end of the year"],
+  "In shadow mode, each answer costs 600 tokens": ["200 200 200, 0 left", "200 200 200, 0 left"],
+  "A limit is used up, then its window changes from a year to a month": ["200", "200"],
+  "The service has not received its limits yet, and Envoy has `failClosed`": ["500", "500"],
+};
+
+/** The cases, by their names. The header x-limit sets a limit through Envoy's metadata. */
 const CASES: Record<string, (send: Send) => Promise<string>> = {
   "A caller spends 150 under a metadata limit of 100, then Envoy stops sending that limit": async (
     send,
@@ -169,20 +198,16 @@ async function readTotals(adminUrl: string) {
 }
 
 describe("budgets, beside envoyproxy/ratelimit", () => {
-  const page = read("docs/measurements/envoy-ratelimit.md").split("\n");
   const scope = suiteScope();
   let services: Awaited<ReturnType<typeof startServices>>;
   beforeAll(async () => {
     services = await startServices(scope);
   });
 
-  /** Adds the test of a row of the table. */
+  /** Adds the test of a case. */
   function compare(name: string, describeOutcome: (send: Send) => Promise<string>): void {
     test(name, async () => {
-      const results = await inTurn(services.senders, describeOutcome);
-
-      const documented = page.find((line) => line.startsWith(`| ${name} |`));
-      assert.equal(`| ${[name, ...results].join(" | ")} |`, documented);
+      assert.deepEqual(await inTurn(services.senders, describeOutcome), OUTCOMES[name]);
     });
   }
 

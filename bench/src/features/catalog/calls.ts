@@ -26,12 +26,22 @@ import {
 import type { CreateFlexible } from "../interfaces/flexible.ts";
 import { CLUSTER, IN_REDIS, MAP, MEMORY, POSTGRES, REDIS, SQLITE } from "../interfaces/limiters.ts";
 import { CLIENT } from "../interfaces/service.ts";
-import type { Context, Feature } from "./call-case.ts";
+import type { Target } from "../table.ts";
+import type { Combination, Context, Feature } from "./call-case.ts";
 import { FEW, MANY, MEMORY_AND_REDIS } from "./inputs.ts";
 
 const LOGIN_GUESSES = 5;
 
 const beside = (size: number): Input => ({ size, noun: "other permits", keys: 1, inFlight: 1 });
+
+/** Like MEMORY_AND_REDIS, with a target for a few keys in memory. */
+function inMemoryAndRedis(target: Target): Combination[] {
+  return [
+    [[MEMORY], [FEW], target],
+    [[MEMORY], [MANY]],
+    [[REDIS], [FEW, MANY]],
+  ];
+}
 
 async function reserveAndSettle(
   limiter: Limiter,
@@ -128,7 +138,7 @@ function login(isRight: boolean): Pick<Feature, "morePolicies" | "open" | "flexi
 export const CALLS: readonly Feature[] = [
   {
     name: "`peek`",
-    on: [MEMORY_AND_REDIS],
+    on: inMemoryAndRedis({ atMost: 3, of: "peer" }),
     open: readingWith(
       ({ limiter, request }) =>
         (index) =>
@@ -138,7 +148,7 @@ export const CALLS: readonly Feature[] = [
   },
   {
     name: "`usage`",
-    on: [MEMORY_AND_REDIS, [[CLIENT], [FEW]]],
+    on: [...inMemoryAndRedis({ atMost: 6, of: "peer" }), [[CLIENT], [FEW]]],
     open: readingWith(({ limiter, request }) => async (index) => {
       const { limits } = await limiter.usage(request(index));
       return limits[0]!.remaining > 0;
@@ -184,11 +194,12 @@ export const CALLS: readonly Feature[] = [
   },
   // Bottleneck has one count for all jobs, so it is no peer here.
   { ...SCHEDULE, on: [[[MEMORY, REDIS], [MANY]]] },
-  { name: "correct login", on: [MEMORY_AND_REDIS], ...login(true) },
+  { name: "correct login", on: inMemoryAndRedis({ atMost: 40, of: "peer" }), ...login(true) },
   {
     name: "guess at a locked login",
     on: [
-      [[MEMORY, REDIS], [FEW]],
+      [[MEMORY], [FEW], { atMost: 8, of: "peer" }],
+      [[REDIS], [FEW]],
       [[IN_REDIS], [alone(keys(1)), FEW], { atMost: 0.03, of: "plain" }],
     ],
     expects: "denied",

@@ -1,5 +1,5 @@
-// Estimates how much of the heap policies and changes take. The numbers are as measured in a service on Node 24, and
-// the tests in test/behaviour/sizes check them against real heaps.
+// Estimates how much of the heap policies and changes take. `npm run bench -- heap` compares the numbers with a
+// real service, and the tests in test/behaviour/sizes fill small heaps up to the limits that follow from them.
 
 import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import type { Steps } from "../base/slices.ts";

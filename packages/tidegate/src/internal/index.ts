@@ -10,7 +10,7 @@ export { contextOf } from "../calls/call-context.ts";
 export { createClosing } from "../calls/closing.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
 export type { Reservations } from "../calls/reservations/reservations.ts";
-export { createReadAll } from "../calls/usage/read-all.ts";
+export { createReadAll, weighUsage } from "../calls/usage/read-all.ts";
 export { JobScheduler } from "../calls/waiting/schedule.ts";
 export { combineDecisions } from "../decisions/combine.ts";
 export { BLOCKED, createUnlimited, isBlocked } from "../decisions/decision.ts";

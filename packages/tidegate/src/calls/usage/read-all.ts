@@ -10,14 +10,19 @@ import { runCall } from "../abort.ts";
 /** The number of keys that are read at once. */
 const BATCH_SIZE = 100;
 
-/** A request with its result, beside the limits in that. As measured on Node 24. */
+/** A request with its result, beside the limits in that. `npm run bench -- heap` measures both. */
 const KEY_BYTES = 410;
 const LIMIT_BYTES = 190;
 /** The rest is for the application and the garbage collector. */
 const HEAP_SHARE = 0.8;
 
+/** Estimates the bytes that one key of a list takes. */
+export function weighUsage(limitsPerKey: number): number {
+  return KEY_BYTES + LIMIT_BYTES * limitsPerKey;
+}
+
 export function maxUsageKeys(heapBytes = HEAP_BYTES, limitsPerKey = 1): number {
-  return Math.floor((HEAP_SHARE * heapBytes) / (KEY_BYTES + LIMIT_BYTES * limitsPerKey));
+  return Math.floor((HEAP_SHARE * heapBytes) / weighUsage(limitsPerKey));
 }
 
 function requireRoom(
