@@ -26,7 +26,7 @@ export function addressOf(visitor: number): string {
   return [93, visitor >> 16, (visitor >> 8) & 255, visitor & 255].join(".");
 }
 
-/** Returns a function that goes through the numbers below `count`, in an order that defeats the processor's prefetch. */
+/** Returns a function that goes through the numbers below `count`, in an order that defeats prefetching. */
 export function createRotation(count: number): () => number {
   const PRIME_STEP = 7_919;
   let current = 0;

@@ -27,7 +27,7 @@ export interface SteadyLoad {
   readonly maxInFlight: number;
 }
 
-/** Returns the milliseconds of each call. It does not read the answers, so the caller must ask the server for errors. */
+/** Returns the milliseconds of each call. It does not read the answers, so ask the server for errors. */
 export async function sendSteadily(load: SteadyLoad): Promise<Float64Array> {
   const { calls, perSecond, maxInFlight } = load;
   const encodeCall = createCallEncoder(load);

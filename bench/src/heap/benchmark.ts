@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import type { PolicyOptions } from "tidegate";
+import { weighUsage } from "tidegate/internal";
+import { CHANGE_BYTES, weighEffect, weighPolicies } from "tidegate-control";
 import { AS_ADMIN, TOKEN_ENVIRONMENT } from "tidegate-test-support/admin-token";
 import { eventually } from "tidegate-test-support/eventually";
 import {
@@ -13,8 +15,6 @@ import {
   startTidegate,
   type TidegateProcess,
 } from "tidegate-test-support/tidegate-process";
-import { CHANGE_BYTES, weighEffect, weighPolicies } from "tidegate-control";
-import { weighUsage } from "tidegate/internal";
 import type { Benchmark } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
 import type { Bound, Measurement } from "../report/section.ts";

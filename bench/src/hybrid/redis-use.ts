@@ -5,7 +5,8 @@ import type { Redis } from "ioredis";
 /** Commands that clients send. All other counted commands run inside scripts. */
 const CALLS = /^(evalsha|eval)$/;
 /** Commands inside scripts that write a value. */
-const WRITES = /^(set|setrange|setex|psetex|getset|incr|incrby|hset|hincrby|hdel|del|unlink|zadd|zrem)$/;
+const WRITES =
+  /^(set|setrange|setex|psetex|getset|incr|incrby|hset|hincrby|hdel|del|unlink|zadd|zrem)$/;
 
 /** Work of Redis during a measurement. */
 export interface RedisUse {

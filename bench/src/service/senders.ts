@@ -59,7 +59,8 @@ async function sendWithGhz({ port, path, calls, perSecond }: Load): Promise<Timi
     "--insecure",
     "--format=json",
     `--call=${path.slice(1)}`,
-    `--data=${JSON.stringify(process.env.OLD ? { policy: AMPLE.name, key: "user:{{randomInt 0 1000}}" } : KEYS.map((key) => ({ policy: AMPLE.name, key })))}`,
+    // With a template instead of a list, ghz would parse and encode each call anew.
+    `--data=${JSON.stringify(KEYS.map((key) => ({ policy: AMPLE.name, key })))}`,
     `--rps=${perSecond}`,
     `--total=${calls}`,
     `--concurrency=${MAX_IN_FLIGHT}`,
