@@ -128,3 +128,36 @@ test("sliding window: charges beyond a small limit add at most 21 spans", () => 
     assert.ok((key.log?.size ?? 1) <= 20 + 21);
   }
 });
+
+test("sliding window: large requests add at most 20 spans", () => {
+  const key = createOpenKey(slidingWindow({ limit: 100_000, window: "1s" }));
+  let maxSpans = 0;
+  for (let ms = 0; ms < 3_000; ms += 1) {
+    // Each window begins with a burst of large requests, and the small ones fill the rest of it.
+    key.charge(START_US + 1_000 * ms, ms % 1_000 < 19 ? 5_000 : 1);
+    maxSpans = Math.max(maxSpans, key.log?.size ?? 1);
+  }
+  assert.ok(maxSpans > 35 && maxSpans <= 21 + 20, `${maxSpans} spans`);
+});
+
+for (const [limit, costs] of [
+  [60, [10, 1, 1, 1, 1, 1]],
+  [120, [10, 1, 1, 1, 1, 1]],
+  [600, [10, 1, 1, 1, 1, 1]],
+  [1_000, [40, 1, 2, 7]],
+  [10_000, [900, 20, 300, 30]],
+] as const) {
+  test(`sliding window: a steady ${limit} a minute at the costs ${costs} gets 95 % or more`, () => {
+    const key = createOpenKey(slidingWindow({ limit, window: "1m" }));
+    const averageCost = costs.reduce((sum: number, cost) => sum + cost, 0) / costs.length;
+    const pauseUs = (60_000_000 * averageCost) / limit;
+
+    let [sent, allowed] = [0, 0];
+    for (let index = 0; sent < 20 * limit; index += 1) {
+      const cost = costs[index % costs.length]!;
+      sent += cost;
+      if (key.take(START_US + Math.ceil(index * pauseUs), cost)) allowed += cost;
+    }
+    assert.ok(allowed >= 0.95 * sent, `${allowed} of ${sent}`);
+  });
+}

@@ -15,19 +15,31 @@ const MINUTE_US = 60_000_000;
 // Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
   "sliding window: the units of a span leave in the steps of its requests",
-  [hundredAMinute],
+  [slidingWindow({ limit: 1_000, window: "1m" })],
   [
-    [0, 20, true, 80, 0, 60_000],
-    [500, 20, true, 60, 0, 60_000],
-    [2_000, 20, true, 40, 0, 60_000],
+    [0, 20, true, 980, 0, 60_000],
+    [500, 20, true, 960, 0, 60_000],
+    [2_000, 20, true, 940, 0, 60_000],
     // This is a twentieth of the window after the first request, so it starts a new span.
-    [3_000, 40, true, 0, 0, 60_000],
+    [3_000, 940, true, 0, 0, 60_000],
     [59_999, 20, false, 0, 1, 3_001],
     [60_000, 21, false, 20, 1_000, 3_000],
     [61_000, 61, false, 40, 2_000, 2_000],
     [62_000, 60, true, 0, 0, 60_000],
-    [63_000, 0, true, 40, 0, 59_000],
-    [63_000, 101, false, 40, null, 59_000],
+    [63_000, 0, true, 940, 0, 59_000],
+    [63_000, 1_001, false, 940, null, 59_000],
+  ],
+);
+
+runSteps(
+  "sliding window: a request for a twentieth of the limit leaves at its own time",
+  [hundredAMinute],
+  [
+    [0, 5, true, 95, 0, 60_000],
+    [500, 1, true, 94, 0, 60_000],
+    [2_000, 94, true, 0, 0, 60_000],
+    [59_999, 5, false, 0, 1, 2_001],
+    [60_000, 5, true, 0, 0, 60_000],
   ],
 );
 

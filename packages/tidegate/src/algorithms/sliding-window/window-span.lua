@@ -11,6 +11,11 @@ function WindowSpan.countSteps(units, cost)
   return steps > MAX_STEPS and MAX_STEPS or steps
 end
 
+-- Returns the units that a span has taken at one instant, on average.
+function WindowSpan.unitsPerStep(span)
+  return span.first == span.last and span.units or span.units / span.steps
+end
+
 -- The only step of a span is at its end.
 local function gapsOf(span)
   return span.steps > 1 and span.steps - 1 or 1
