@@ -39,11 +39,15 @@ export class PeekCache implements RecentPeeks {
     this.#clock = clock;
   }
 
-  isCached(request: PeekRequest): boolean {
-    return this.#findCachedPart(request) !== undefined;
+  canDeny(request: PeekRequest): boolean {
+    return !this.#context.isShared || this.#findCachedPart(request) !== undefined;
   }
 
-  async peek(request: PeekRequest): Promise<KeyStatus> {
+  peek(request: PeekRequest): Promise<KeyStatus> {
+    return this.#context.isShared ? this.#peekShared(request) : this.#limiter.peek(request);
+  }
+
+  async #peekShared(request: PeekRequest): Promise<KeyStatus> {
     const part = this.#findCachedPart(request);
     if (part === undefined) return this.#limiter.peek(request);
 

@@ -77,5 +77,6 @@ export function inOrderOf<Report extends { name: string }>(
   { names }: LimitSet,
   reports: Report[],
 ): Report[] {
+  if (reports.length === 1) return reports;
   return reports.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
 }

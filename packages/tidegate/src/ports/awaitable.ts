@@ -17,3 +17,9 @@ export function andThen<Value extends object, Next>(
   // Not `instanceof Promise`, which would take a fifth of the time of a check in memory.
   return "then" in value ? Promise.resolve(value).then(next) : next(value);
 }
+
+/** Like Promise.all(), but without a promise if all values are there. */
+export function awaitAll<Value extends object>(values: Awaitable<Value>[]): Awaitable<Value[]> {
+  const isPending = values.some((value) => "then" in value);
+  return isPending ? (Promise.all(values) as Promise<Value[]>) : (values as Value[]);
+}

@@ -16,8 +16,8 @@ export interface PeekRequest {
 
 /** Its answers may be as old as a cached denial. So they may deny a request, but must never allow one. */
 export interface RecentPeeks {
-  /** Whether the request is counted in a shared store that caches denials. */
-  isCached(request: PeekRequest): boolean;
+  /** Whether a peek may stand in for a denial of the request, and costs a shared store a call only now and then. */
+  canDeny(request: PeekRequest): boolean;
   /** Like the limiter's `peek`, but it repeats a recent answer, unless this node has changed the key since. */
   peek(request: PeekRequest): Promise<KeyStatus>;
   /** Tells the telemetry that a request with a cost of 1 was denied. */

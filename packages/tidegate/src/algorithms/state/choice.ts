@@ -29,5 +29,5 @@ export function splitChoice(choice: string): Choice {
 
 /** Returns only the fields that come from the request. */
 export function withoutTerms(choice: string): string {
-  return joinChoice({ ...splitChoice(choice), terms: "" });
+  return choice === "" ? "" : joinChoice({ ...splitChoice(choice), terms: "" });
 }

@@ -3,8 +3,7 @@
 //
 // Takes are on the path of checks. For speed, they write each decision into its part instead of building a result.
 
-import type { Decision } from "../../decisions/decision.ts";
-import { type Awaitable, andThen } from "../../ports/awaitable.ts";
+import { type Awaitable, andThen, awaitAll } from "../../ports/awaitable.ts";
 import { isPlainTake, mayBeRecorded, recordDecisions } from "../../ports/parts.ts";
 import type { CallPart, Group, Outcome, Part, TakeOptions } from "../../ports/store.ts";
 import { splitAndRun } from "./groups.ts";
@@ -42,13 +41,14 @@ export function takeNow(parts: Group): Outcome | undefined {
   return outcome;
 }
 
-/** A dry run: returns each part with the decision that a check would get, and changes nothing. */
-export function peekParts(parts: readonly CallPart[]): Promise<[CallPart, Decision][]> {
-  const peek = async (part: CallPart): Promise<[CallPart, Decision]> => {
-    const decision = await part.store.peek(part);
-    return [part, decision];
-  };
-  return Promise.all(parts.map(peek));
+/** A dry run: writes into each part the decision that a check would get, and takes nothing. Returns the parts. */
+export function peekParts(parts: readonly CallPart[]): Awaitable<CallPart[]> {
+  const peek = (part: CallPart) =>
+    andThen(part.store.peek(part), (decision) => {
+      part.decision = decision;
+      return part;
+    });
+  return awaitAll(parts.map(peek));
 }
 
 function byPolicyAndKey(a: Part, b: Part): number {

@@ -150,7 +150,7 @@ export class PartList {
     }
   }
 
-  /** Returns a copy in which these parts have other decisions, such as those of a peek. */
+  /** Returns a copy in which these parts have other decisions. */
   withDecisions(decisions: ReadonlyMap<CallPart, Decision>): PartList {
     const copy = new PartList(this.context, this.isList, this.#maxQueueMs);
     const copies = new Map<CallPart, CallPart>();

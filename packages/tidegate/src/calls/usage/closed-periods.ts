@@ -2,19 +2,18 @@
 
 import { buildClosedPeriods, type ClosedPeriod } from "../../decisions/closed-period.ts";
 import type { KeyRequest, Limiter } from "../../limiter.ts";
+import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { contextOf } from "../call-context.ts";
 import { createParts } from "../requests/parts.ts";
 import { hasCalendarWindow } from "../requests/resolve-request.ts";
 import { type CounterReading, type KeyReading, readCounters } from "./read-key.ts";
 
 /** Returns the periods in a reading, and those in other units, in which a former plan may have counted. */
-export async function collectClosedPeriods({
-  list,
-  counters,
-}: KeyReading): Promise<ClosedPeriod[]> {
+export function collectClosedPeriods({ list, counters }: KeyReading): Awaitable<ClosedPeriod[]> {
   const { firstRequest } = list;
-  const otherUnits = hasCalendarWindow(firstRequest) ? list.listOtherUnits(firstRequest) : [];
-  return periodsOf([...counters, ...(await readCounters(otherUnits))]);
+  const otherUnits = list.listOtherUnits(firstRequest);
+  if (otherUnits.length === 0 || !hasCalendarWindow(firstRequest)) return periodsOf(counters);
+  return andThen(readCounters(otherUnits), (others) => periodsOf([...counters, ...others]));
 }
 
 /**
@@ -33,6 +32,7 @@ export async function readClosedPeriods(
 
 function periodsOf(counters: readonly CounterReading[]): ClosedPeriod[] {
   return counters
+    .filter(({ closedPeriods }) => closedPeriods?.length)
     .flatMap(({ policy, closedPeriods = [], at }) => buildClosedPeriods(policy, closedPeriods, at))
     .sort((a, b) => Date.parse(a.periodEnd) - Date.parse(b.periodEnd));
 }

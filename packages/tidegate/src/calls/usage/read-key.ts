@@ -7,6 +7,7 @@
 import { splitChoice } from "../../algorithms/state/choice.ts";
 import type { LimitChoice } from "../../policy/request.ts";
 import { readChosenGrants, readChosenLimits } from "../../policy/stored-choice.ts";
+import { type Awaitable, andThen, awaitAll } from "../../ports/awaitable.ts";
 import type { CallPart, PartUsage } from "../../ports/store.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import { hasChoice } from "../requests/target.ts";
@@ -29,7 +30,9 @@ export interface KeyReading {
 
 /** @param list the counters of a single request. */
 export async function readKey(list: PartList): Promise<KeyReading> {
-  return addRememberedFields(await readUnderLastLimits(list));
+  const reading = await readUnderLastLimits(list);
+  const record = findRecordOfGrants(reading);
+  return record === "" ? reading : addRememberedFields(reading, record);
 }
 
 /**
@@ -44,7 +47,8 @@ async function readUnderLastLimits(list: PartList): Promise<KeyReading> {
   const counters = await readCounters(resolved.parts);
   if (hasChoice(resolved.request)) return { list, counters };
 
-  const remembered = await readUnderRememberedLimits(list, counters);
+  const hasRecord = counters.some(({ chosen }) => chosen !== "");
+  const remembered = hasRecord ? await readUnderRememberedLimits(list, counters) : undefined;
   if (remembered !== undefined) return remembered;
   if (counters.some(isInUse)) return { list, counters };
 
@@ -82,11 +86,8 @@ async function readUnderRememberedLimits(
 }
 
 /** Reads the key again with the grants and the billing day of its last check, unless the caller has passed them. */
-async function addRememberedFields(reading: KeyReading): Promise<KeyReading> {
+async function addRememberedFields(reading: KeyReading, record: string): Promise<KeyReading> {
   const { request, entry, key } = reading.list.firstRequest;
-  const record = findRecordOfGrants(reading);
-  if (record === "") return reading;
-
   const list = withFields(reading.list, () => {
     const owner = { policy: entry.name, key };
     const grants = request.grants === undefined ? readChosenGrants(record, owner) : [];
@@ -128,18 +129,16 @@ function withFields(
   }
 }
 
-export function readCounters(parts: readonly CallPart[]): Promise<CounterReading[]> {
-  return Promise.all(parts.map(readCounter));
+export function readCounters(parts: readonly CallPart[]): Awaitable<CounterReading[]> {
+  return awaitAll(parts.map(readCounter));
 }
 
-async function readCounter({ store, policy, key }: CallPart): Promise<CounterReading> {
-  const { usage, decision, at } = await store.run({
-    kind: "usage",
-    part: { policy, key, cost: 0 },
-  });
-
+function readCounter({ store, policy, key }: CallPart): Awaitable<CounterReading> {
+  const answer = store.run({ kind: "usage", part: { policy, key, cost: 0 } });
   // Only a block denies a cost of 0.
-  return { ...usage!, name: policy.name, policy, isBlocked: !decision.allowed, at };
+  return andThen(answer, ({ usage, decision, at }) => {
+    return { ...usage!, name: policy.name, policy, isBlocked: !decision.allowed, at };
+  });
 }
 
 function isInUse({ limits }: CounterReading): boolean {

@@ -97,6 +97,8 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
 
 /** An answer also has numbers from which the queue plans its calls. The caller must not see those. */
 function withoutQueueFields(answer: WaiterAnswer): Decision {
+  if (answer.allowed && answer.room === undefined) return answer;
+
   const { room, restMs, stepUnits, stepUs, ...decision } = answer;
   return decision;
 }

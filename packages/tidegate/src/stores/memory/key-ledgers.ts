@@ -63,6 +63,8 @@ const EMPTY_LEDGER = {
 export class KeyLedgers {
   readonly records: Records<KeyLedger>;
   #initialRefundsUs = 0;
+  /** A command asks for one ledger several times in a row, and building its name took a tenth of a reservation. */
+  #last = { policyName: "", key: "", name: "" };
 
   constructor(bounds: RecordBounds) {
     this.records = new Records(bounds);
@@ -77,7 +79,7 @@ export class KeyLedgers {
   find(policy: Policy, key: string, now: number): KeyLedger | undefined {
     if (this.records.size === 0) return undefined;
 
-    const ledger = this.records.find(nameOfLedger(policy, key), now);
+    const ledger = this.records.find(this.#nameOf(policy, key), now);
     if (ledger === undefined || ledger.rules === policy.rules) return ledger;
     return adaptToLimits(ledger, policy);
   }
@@ -89,7 +91,7 @@ export class KeyLedgers {
 
     return {
       ...EMPTY_LEDGER,
-      name: nameOfLedger(policy, key),
+      name: this.#nameOf(policy, key),
       rules: policy.rules,
       refunds: createRefundsByLimit(policy, this.#initialRefundsUs),
     };
@@ -165,6 +167,13 @@ export class KeyLedgers {
         entry.until += us;
       }
     }
+  }
+
+  #nameOf(policy: Policy, key: string): string {
+    if (key !== this.#last.key || policy.name !== this.#last.policyName) {
+      this.#last = { policyName: policy.name, key, name: nameOfLedger(policy, key) };
+    }
+    return this.#last.name;
   }
 }
 

@@ -152,12 +152,20 @@ export class MemoryReservations {
 
 /** Pairs the parts of a record with those of a command, by policy and key. */
 function matchParts(recorded: readonly RecordedPart[], parts: readonly Part[]): ReservedPart[] {
-  const partsByName = new Map(parts.map((part) => [nameOfPart(part), part]));
+  let partsByName: Map<string, Part> | undefined;
+  const findPart = (taken: Part, index: number) => {
+    // Usually both have the same order.
+    const part = parts[index];
+    if (part?.key === taken.key && part.policy.name === taken.policy.name) return part;
+
+    partsByName ??= new Map(parts.map((other) => [nameOfPart(other), other]));
+    return partsByName.get(nameOfPart(taken));
+  };
 
   const matched: ReservedPart[] = [];
-  for (const taken of recorded) {
+  for (const [index, taken] of recorded.entries()) {
     const { receipt } = taken.answer;
-    const part = partsByName.get(nameOfPart(taken));
+    const part = findPart(taken, index);
     if (receipt !== undefined && part !== undefined) matched.push({ taken, receipt, part });
   }
   return matched;

@@ -61,16 +61,15 @@ export async function answerGivenUp(
 ): Promise<Reservation> {
   // The name of the limit for which the job has waited, and the time until its turn would have come.
   const { deniedBy = "", turnMs = 0 } = waiter;
-  const decisions = new Map(await peekParts(list.parts));
+  await peekParts(list.parts);
 
   // The limit may have been removed since. Any part can then carry the denial.
   const part =
     list.parts.find(({ policy }) => policy.limitNames.includes(deniedBy)) ?? list.parts[0];
-  const peeked = part && decisions.get(part);
-  if (part && peeked && isCounted(peeked)) {
-    decisions.set(part, toDenial(peeked, deniedBy, turnMs));
+  if (part?.decision && isCounted(part.decision)) {
+    part.decision = toDenial(part.decision, deniedBy, turnMs);
   }
-  return buildEmptyReservation(list, reportDecision(list.withDecisions(decisions), waiter), id);
+  return buildEmptyReservation(list, reportDecision(list, waiter), id);
 }
 
 function answerDenial(
