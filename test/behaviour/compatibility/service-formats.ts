@@ -3,10 +3,14 @@
 // version. Counts come from story.ts, and changes of policies from writeChanges().
 
 import assert from "node:assert/strict";
+import type { RedisCommands } from "tidegate/internal/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import type { RedisServer } from "tidegate-test-support/redis-server";
 import type { Scope } from "tidegate-test-support/suite-scope";
+import { systemTimers } from "../../../packages/control/src/base/timers.ts";
+import { AdminKeyspace } from "../../../packages/control/src/cluster/admin-keyspace.ts";
+import { NodeList } from "../../../packages/control/src/cluster/node-list.ts";
 import type { History } from "../../../packages/server/src/node/history-resources.ts";
 import type { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import { dumpFolder, type FolderDump, restoreFolder } from "./folder-dump.ts";
@@ -169,6 +173,30 @@ export const redisOfServices: StoredFormat<RedisDump> = {
     await expectReport(node, redis, dump);
   },
 };
+
+const OWED_SINCE_MS = Date.UTC(2027, 0, 1);
+
+/** The entry of a node that owes units. */
+export const redisPayers: StoredFormat<RedisDump> = {
+  async record(context) {
+    const redis = await redisWith(context);
+    // A first heartbeat would drop an entry that is years old, so the node has sent one before.
+    await redis.client.zadd("tidegate:{admin}:payers", Date.now(), "web-1:8080");
+    await openNodeList(redis).announce(false);
+    return dumpRedis(redis, "*{admin}:payers");
+  },
+  async read(context, dump) {
+    const payers = await openNodeList(await redisWith(context, dump)).list();
+    assert.deepEqual([...payers], [["web-1:8080", OWED_SINCE_MS]]);
+  },
+};
+
+function openNodeList({ client }: RedisServer): NodeList {
+  const send = (_key: string, [name, ...args]: readonly string[]) => client.call(name!, ...args);
+  const keyspace = new AdminKeyspace({ send } as RedisCommands, "tidegate", () => false);
+  const node = { name: "web-1:8080", report: async () => "", owesSinceMs: () => OWED_SINCE_MS };
+  return new NodeList(keyspace, node, systemTimers);
+}
 
 /** Lists the node of a dump's report as alive, since the list drops a node that has been silent for a minute. */
 export async function markRecordedNodeAlive({ client }: RedisServer, dump: RedisDump) {

@@ -80,12 +80,21 @@ export interface OwnNode {
   readonly replica: LogReplica;
   /** Returns the report of this node, as JSON. */
   report(): Promise<string>;
+  /** Returns when it served the oldest unit that Redis lacks. Absent if the node cannot owe units beyond its stop. */
+  readonly owesSinceMs?: (() => number | undefined) | undefined;
   /** Returns steps of its history. Absent or undefined if it records none. */
   steps?(page: StepPage): Promise<readonly string[]> | undefined;
 }
 
 /** By the name of a node; undefined if it did not answer. */
 export type PeerAnswers<Value> = ReadonlyMap<string, Value | undefined>;
+
+/** The nodes that may owe units of an outage. One stays until it stops without a debt, or an operator removes it. */
+export interface Payers {
+  /** Returns, by the name of each node, the time up to which Redis has all its units. */
+  list(): Promise<Map<string, number>>;
+  forget(names: readonly string[]): Promise<void>;
+}
 
 export interface Cluster {
   /** The time between two reads of the primary. Default: POLL_MS. */
@@ -98,6 +107,8 @@ export interface Cluster {
   missing?(): string[];
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
   reports(): Promise<PeerAnswers<string>>;
+  /** Only with Redis. */
+  readonly payers?: Payers;
   /** The history that all nodes write to; only with Redis. */
   readonly steps?: StepStore;
   /** Returns the steps of each peer, except those in `skipped`; undefined for a peer that does not answer. */

@@ -1,14 +1,20 @@
 // The list in Redis of the nodes that share it. Each node renews its entry with a heartbeat. While a dashboard is
 // watching, each also stores its report, a JSON document about its state and traffic.
+//
+// A silent node leaves that list after a minute, although it may still owe units of an outage. So the nodes of the
+// service are also in a second list, the payers, which a bill must wait for.
 
 import { sleep, type Timers } from "../base/timers.ts";
 import type { AdminKeyspace } from "./admin-keyspace.ts";
-import { type OwnNode, type PeerAnswers, POLL_MS } from "./cluster.ts";
-import { HEARTBEAT, WATCH_NODES } from "./lua/scripts.ts";
+import { type OwnNode, type Payers, type PeerAnswers, POLL_MS } from "./cluster.ts";
+import { HEARTBEAT, LIST_PAYERS, REMOVE_NODES, WATCH_NODES } from "./lua/scripts.ts";
 
 const HEARTBEAT_EVERY_MS = 10_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
+/** Longer than any period lasts and is then kept. */
+const PAYER_TTL_MS = 826 * 86_400_000;
+const BOTH_LISTS = ["nodes", "payers"];
 
 /** After a call of reports(), all nodes store their reports for this long. */
 const WATCH_TTL_MS = 30_000;
@@ -17,9 +23,9 @@ const REPORT_TTL_MS = 5_000;
 /** If the watch has just begun, the other nodes need a moment for their first report. */
 const FIRST_REPORT_RETRIES = 6;
 
-type ReportingNode = Pick<OwnNode, "name" | "report">;
+type ReportingNode = Pick<OwnNode, "name" | "report" | "owesSinceMs">;
 
-export class NodeList {
+export class NodeList implements Payers {
   readonly #keyspace: AdminKeyspace;
   readonly #node: ReportingNode;
   readonly #timers: Timers;
@@ -37,7 +43,7 @@ export class NodeList {
 
   /** Stores the report and the heartbeat of this node, if they are due. */
   async announce(isWatched: boolean): Promise<void> {
-    const { name, report } = this.#node;
+    const { name, report, owesSinceMs } = this.#node;
     const keyspace = this.#keyspace;
     const nowMs = this.#timers.now();
 
@@ -50,13 +56,33 @@ export class NodeList {
     const heartbeatEveryMs = isWatched ? REPORT_EVERY_MS : HEARTBEAT_EVERY_MS;
     if (!this.#hasLeft && nowMs - this.#heartbeatAtMs >= heartbeatEveryMs) {
       this.#heartbeatAtMs = nowMs;
-      this.#nodeNames = await keyspace.runScript(HEARTBEAT, ["nodes"], [name, NODE_TTL_MS]);
+      const asPayer = owesSinceMs === undefined ? [] : [PAYER_TTL_MS, owesSinceMs() ?? ""];
+      this.#nodeNames = await keyspace.runScript(HEARTBEAT, BOTH_LISTS, [
+        name,
+        NODE_TTL_MS,
+        ...asPayer,
+      ]);
     }
   }
 
-  /** Call it before this node leaves the list. A later heartbeat would add it again. */
-  stopHeartbeats(): void {
+  /** Ends the heartbeats, and removes this node. It stays a payer if it owes units. */
+  async leave(): Promise<void> {
+    const { name, owesSinceMs } = this.#node;
     this.#hasLeft = true;
+    const lists = owesSinceMs?.() === undefined ? BOTH_LISTS : ["nodes"];
+    await this.#keyspace.runScript(REMOVE_NODES, lists, [name]);
+  }
+
+  async list(): Promise<Map<string, number>> {
+    const reply = await this.#keyspace.runScript<string[]>(LIST_PAYERS, BOTH_LISTS, []);
+    const payers = new Map<string, number>();
+    for (let index = 0; index < reply.length; index += 2)
+      payers.set(String(reply[index]), Number(reply[index + 1]));
+    return payers;
+  }
+
+  async forget(names: readonly string[]): Promise<void> {
+    await this.#keyspace.runScript(REMOVE_NODES, BOTH_LISTS, names);
   }
 
   /** Starts or renews the watch, and returns the reports of the other nodes. */

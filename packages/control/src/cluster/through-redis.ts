@@ -4,7 +4,15 @@
 import type { RedisCommands } from "tidegate/internal/redis";
 import { type Timers, within } from "../base/timers.ts";
 import { AdminKeyspace, type Argument } from "./admin-keyspace.ts";
-import type { Cluster, LogPage, LogReplica, LogWrite, OwnNode, PeerAnswers } from "./cluster.ts";
+import type {
+  Cluster,
+  LogPage,
+  LogReplica,
+  LogWrite,
+  OwnNode,
+  Payers,
+  PeerAnswers,
+} from "./cluster.ts";
 import { NodeList } from "./node-list.ts";
 import { RedisLog, type RedisUsage } from "./redis-log.ts";
 import { redisSteps } from "./redis-steps.ts";
@@ -14,20 +22,20 @@ export { AdminKeyspace };
 
 const LEAVE_TIMEOUT_MS = 200;
 
-type RedisNode = Pick<OwnNode, "name" | "report"> & RedisUsage;
+type RedisNode = Pick<OwnNode, "name" | "report" | "owesSinceMs"> & RedisUsage;
 
 export class ThroughRedis implements Cluster, LogReplica {
   readonly name = "Redis";
   /** Slower than the default, because providers bill each command. A change still arrives within a second. */
   readonly pollMs = 800;
   readonly steps: StepStore;
+  readonly payers: Payers;
   /** When Redis last answered a read of the log. */
   answeredAtMs = Number.NEGATIVE_INFINITY;
   readonly #redis: RedisCommands;
   readonly #keyspace: AdminKeyspace;
   readonly #log: RedisLog;
   readonly #nodes: NodeList;
-  readonly #nodeName: string;
   readonly #timers: Timers;
 
   constructor(
@@ -41,7 +49,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     this.#keyspace = new AdminKeyspace(redis, prefix, hasOutage);
     this.#log = new RedisLog(this.#keyspace, node);
     this.#nodes = new NodeList(this.#keyspace, node, timers);
-    this.#nodeName = node.name;
+    this.payers = this.#nodes;
     this.#timers = timers;
     this.steps = redisSteps(this.#keyspace);
   }
@@ -81,9 +89,7 @@ export class ThroughRedis implements Cluster, LogReplica {
 
   /** Leaves the list of nodes if Redis answers soon, and closes the connection. */
   async close(): Promise<void> {
-    this.#nodes.stopHeartbeats();
-    const key = this.#keyspace.key("nodes");
-    const left = this.#redis.send(key, ["ZREM", key, this.#nodeName], 0).catch(() => undefined);
+    const left = this.#nodes.leave().catch(() => undefined);
     await within(LEAVE_TIMEOUT_MS, this.#timers, left);
     this.#redis.close?.();
   }

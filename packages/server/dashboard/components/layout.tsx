@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import type { Problem } from "../api.ts";
+import { withLocalTimes } from "../format.ts";
 
 /** The name of a colour in the style sheets. */
 export type Tone = "accent" | "good" | "warn" | "bad" | "muted" | "violet";
@@ -85,7 +86,7 @@ export function ProblemNotice({ problem }: { problem: Problem | undefined }) {
 
   return (
     <p class="notice bad" role="alert">
-      {problem.detail}
+      {withLocalTimes(problem.detail)}
     </p>
   );
 }
