@@ -193,7 +193,7 @@ export const redisPayers: StoredFormat<RedisDump> = {
 
 function openNodeList({ client }: RedisServer): NodeList {
   const send = (_key: string, [name, ...args]: readonly string[]) => client.call(name!, ...args);
-  const keyspace = new AdminKeyspace({ send } as RedisCommands, "tidegate", () => false);
+  const keyspace = new AdminKeyspace({ send } as unknown as RedisCommands, "tidegate", () => false);
   const node = { name: "web-1:8080", report: async () => "", owesSinceMs: () => OWED_SINCE_MS };
   return new NodeList(keyspace, node, systemTimers);
 }

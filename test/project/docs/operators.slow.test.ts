@@ -25,9 +25,9 @@ const normalize = (text: string) =>
 test("the usage is exported, and a file is compared and then recorded", { tags: "long" }, () =>
   followPage("docs/admin.md", async (terminal, block) => {
     await terminal.write("all.csv", customers(500));
-    await terminal.write("cut.csv", customers(2));
+    await terminal.write("customers.csv", customers(2));
     await terminal.write("live.yaml", fileWith(1_000, "all.csv"));
-    await terminal.write("tidegate.yaml", fileWith(2_000, "cut.csv"));
+    await terminal.write("tidegate.yaml", fileWith(2_000, "customers.csv"));
     await terminal.start("tidegate serve --config live.yaml");
     await eventually(() => terminal.run("tidegate ready"));
 

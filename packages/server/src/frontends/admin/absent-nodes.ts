@@ -1,5 +1,5 @@
-// A node that has crashed, has stopped in an outage, or is cut off from Redis may hold units that Redis lacks. Nobody else
-// can tell, so an export waits until it is back, or until an operator declares that it is gone for good.
+// A node that has crashed, has stopped in an outage, or is cut off from Redis may hold units that Redis lacks. No
+// other node can tell, so an export waits until it is back, or until an operator declares that it is gone for good.
 
 import { messageOf } from "tidegate/internal/platform";
 import { toIso } from "tidegate-control/base";

@@ -60,7 +60,7 @@ export function findLost(spans: readonly Span[], range: Period, knownMs: number)
   return periods.filter(({ fromMs, toMs }) => fromMs < toMs);
 }
 
-/** Returns the first time from `fromMs` on at which Redis was up for all we know: a node ran, and none had an outage. */
+/** Returns the first time from `fromMs` on at which Redis was surely up: a node ran, and none had an outage. */
 function findWritableTime(fromMs: number, spans: readonly Span[], silent: readonly Span[]): number {
   const isRunning = (span: Span) => !span.isOver && !silent.includes(span);
   const lifetimes = spans.filter(
