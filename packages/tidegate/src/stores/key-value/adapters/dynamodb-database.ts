@@ -24,6 +24,8 @@ const NO_PERMISSION = "AccessDeniedException";
 /** A local stand-in has its table after this time. AWS needs some seconds, which are an outage. */
 const CREATION_WAIT_MS = 300;
 const TTL_CHECK_SECONDS = 86_400;
+/** DynamoDB deletes by its own clock, and ours may be slow, as by a wrong time zone. It often takes days anyway. */
+const CLOCK_MARGIN_SECONDS = 86_400;
 
 interface GetItemOutput {
   readonly Item?: { readonly payload: { readonly S: string } };
@@ -65,7 +67,7 @@ export class DynamodbDatabase implements BuiltInDatabase {
   async compareAndSet(key: string, change: Change, signal?: AbortSignal): Promise<Entry | false> {
     const { expected, value, ttlSeconds } = change;
     // DynamoDB has no clock that a write could read.
-    const expiresAt = Math.ceil(this.#clock.now() / SECOND_US) + ttlSeconds;
+    const expiresAt = Math.ceil(this.#clock.now() / SECOND_US) + ttlSeconds + CLOCK_MARGIN_SECONDS;
     const input = {
       TableName: this.#table,
       Item: { id: { S: key }, payload: { S: value }, expiresAt: { N: String(expiresAt) } },
