@@ -44,6 +44,10 @@ function keepRateLimits(policy: PolicyOptions): PolicyOptions {
     overrides: overrides.flatMap((override) => {
       if (override.limits === undefined) return override;
       const rateLimits = withoutPermits(override.limits);
+      if (override.blocked && rateLimits.length === 0) {
+        const { limits: _, ...block } = override;
+        return { ...block, only: false };
+      }
       return rateLimits.length === 0 ? [] : { ...override, limits: rateLimits };
     }),
   };

@@ -64,7 +64,7 @@ export const overrideEntries = {
       asWritten<string>((_, key) => validateField({ key: key as string })),
       { minLength: 1, maxLength: MAX_KEY_LENGTH },
     ),
-    'a key, a pattern such as `"user:vip-*"`, or an IP range such as `10.0.0.0/8`',
+    'a key, a pattern such as `"user:vip-*"`, or an IP range such as `10.0.0.0/8`. `exact(a*)` is only the key `a*`',
   ),
   plan: optional(text("a plan's name"), {
     description:

@@ -14,7 +14,7 @@ const NAME = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter o
 const SHARE = 'a share such as "80%" or 0.8, above 0 and up to 1';
 const INSTANT = 'a time with its offset, such as "2027-01-31T12:00:00Z"';
 const OVERRIDES = "policies.api.overrides";
-const EFFECT = "an override with exactly one of plan or limits, unlimited: true and blocked: true";
+const EFFECT = "an override with a plan, limits, unlimited: true or blocked: true";
 
 /** A policy with overrides. The first is in line 5, and its fields begin in column 9. */
 const fileWithOverrides = (...lines: readonly string[]) => {
@@ -249,11 +249,9 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     ],
   },
   {
-    name: "override with two effects",
-    text: fileWithOverrides("{ key: a, unlimited: true, blocked: true }"),
-    problems: [
-      `5:9: ${OVERRIDES}[0] must be ${EFFECT}, got { key, unlimited: true, blocked: true }`,
-    ],
+    name: "override with a wrong plan below its block",
+    text: fileWithOverrides("{ key: a, plan: gold, blocked: true }"),
+    problems: [`5:25: ${OVERRIDES}[0].plan must be left out: the policy has no plans, got "gold"`],
   },
   {
     name: "override with an effect of false",
@@ -307,9 +305,7 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
   {
     name: "override with only, but without limits",
     text: fileWithOverrides("{ key: a, only: true, blocked: true }"),
-    problems: [
-      `5:25: ${OVERRIDES}[0].only must be left out unless there are limits and no plan, got true`,
-    ],
+    problems: [`5:25: ${OVERRIDES}[0].only must be left out unless there are limits, got true`],
   },
 
   // Overrides: repeated keys, and IP addresses.

@@ -205,17 +205,13 @@ test("a pattern matches although two endpoints have their credentials in differe
 test("under Envoy Gateway, overrides and commands can still name a user id", async (context) => {
   const descriptors = [{ key: "rule-0-match-0", policy: "api" }];
   const node = await serve(context, { envoy: { domains: { edge: { descriptors } } } });
-  await node.batch({
-    set: [
-      { key: "ann", plan: "pro" },
-      { key: "192.0.2.0/24", plan: "pro" },
-    ],
-  });
+  await node.batch({ set: ["ann", "b*"].map((key) => ({ key, plan: "pro" })) });
+  await node.override({ key: "192.0.2.0/24", plan: "pro" });
   await node.override({ key: "a*", plan: "trial" });
   await node.override({ key: "*@example.com", blocked: true });
 
   const remaining: unknown[] = [];
-  for (const user of ["ann", "al", "al@example.com", "192.0.2.7", "bob"]) {
+  for (const user of ["ann", "al", "al@example.com", "192.0.2.7", "bob", "b*"]) {
     const { statuses } = await shouldRateLimit(
       node.grpc.channel,
       requestOf(`rule-0-match-0=${user}`),
@@ -223,7 +219,7 @@ test("under Envoy Gateway, overrides and commands can still name a user id", asy
     remaining.push(statuses[0]!.limitRemaining ?? statuses[0]!.code);
   }
 
-  assert.deepEqual(remaining, [99, 2, "OVER_LIMIT", 99, 9]);
+  assert.deepEqual(remaining, [99, 2, "OVER_LIMIT", 99, 9, 99]);
   assert.equal((await node.explain({ policy: "api", key: "bob" })).limits[0]!.remaining, 9);
   const { matches } = await node.call<{ matches: unknown[] }>("GET", "/history?search=bob");
   assert.equal(matches.length, 1);

@@ -2,6 +2,7 @@
 // Recorded seeds depend on the order of the draws. A value that is repeated in the list of a pick() is more likely.
 
 import type { Cost, Limit, PolicyOptions } from "tidegate";
+import { isPartial } from "tidegate/internal/options";
 import type { Action, Change, Request } from "./draw-history.ts";
 import {
   drawLimits,
@@ -119,11 +120,12 @@ export class ActionDrawer {
     const next = { ...before, overrides: [...others, override] };
 
     // The admin API cannot always replace a key's override from the file. If either names a plan, it merges the two,
-    // and if the new one ends, the earlier one applies again. It lifts no block, and takes over a pattern's `only`.
-    // Only a reload replaces it then.
+    // and if the new one ends, the earlier one applies again. It lifts no block, and puts limits on top of those that
+    // the key has, also from a pattern. Only a reload replaces it then.
     const earlier = before.overrides!.find(({ key }) => key === override.key);
+    const below = before.overrides!.filter(({ key }) => key === override.key || key.includes("*"));
     const needsReload =
-      others.some(({ key, only }) => only && key.includes("*")) ||
+      (isPartial(override) && below.some(({ limits, plan }) => limits ?? plan)) ||
       (earlier !== undefined &&
         (earlier.blocked ?? earlier.plan ?? override.plan ?? override.until) !== undefined);
     return needsReload

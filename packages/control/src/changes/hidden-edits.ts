@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { applyEdits } from "./apply-edits.ts";
 import type { Change, ChangeValue } from "./change.ts";
 import { definitionIn, digestOf, type FilePolicy, isFromApplication } from "./file-policies.ts";
-import { isBlock, partOfKind } from "./layers.ts";
+import { partLike } from "./layers.ts";
 import { type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
 
 /** How a warning calls the place where the policy is written. */
@@ -33,15 +33,12 @@ function isEdits(value: ChangeValue): value is PolicyEdits {
 }
 
 /** Whether the file was edited after a change, to another value than that of the change. */
-function hidesLaterEdit({ kind, key, after, fileDigest }: Change, written: ChangeValue): boolean {
+function hidesLaterEdit({ key, after, fileDigest }: Change, written: ChangeValue): boolean {
   if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return false;
   if (key === undefined || written === null) return true;
 
-  // No change lifts a written block.
-  if (kind === "override" && isBlock(written) && !isBlock(after)) return false;
-
-  // A key's plan, billing day and other override are independent, so a change hides only the part of its own kind.
-  const part = partOfKind(written, kind);
+  // A key's block, limits, plan and billing day are independent, so a change hides only the part of its own sort.
+  const part = partLike(written, after);
   return part !== null && !isDeepStrictEqual(part, after);
 }
 
@@ -56,12 +53,12 @@ function describeMissing(
   );
 }
 
-function describeHidden({ kind, policy, key, author }: Change, source: Source): string {
+function describeHidden({ kind, policy, key, author, revision }: Change, source: Source): string {
   const describe = (subject: string, command: string) =>
     `${subject} was edited in the ${source}, but a change by ${author} replaces it; ` +
     `\`tidegate ${command}\` removes that change`;
 
   if (kind === "policy") return describe(`policy ${policy}`, "policy revert");
-  const command = kind === "override" ? "override remove" : `override remove --${kind}`;
+  const command = `override remove --change ${revision}`;
   return describe(`the override for ${JSON.stringify(key)} in ${policy}`, command);
 }

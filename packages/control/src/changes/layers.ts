@@ -8,7 +8,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
-import { isDayOnly, isPlanOnly, withoutBillingDay } from "tidegate/internal/options";
+import { isDayOnly, isPlanOnly } from "tidegate/internal/options";
 import { applyEdits } from "./apply-edits.ts";
 import {
   type Change,
@@ -38,20 +38,35 @@ export function roleOf(value: OverrideDefinition): "standing" | "temporary" | "b
 }
 
 /**
- * Returns the layer that a new one replaces, if any: that of the same role. Otherwise, if the new one differs from the
- * first layer only in its end, it replaces that.
+ * Returns the layer that a new one replaces, if any: that of the same role.
+ * @param layers those of the same kind.
+ * @param movesEnd the result of onlyMovesEnd(). The new layer then replaces its twin in the other role.
  */
 export function findReplacedLayer(
   layers: readonly Change[],
   value: OverrideDefinition,
+  movesEnd: boolean,
 ): Change | undefined {
-  const rivals = layers.filter(({ after }) => isBlock(after) === isBlock(value));
-  const [first] = rivals;
-  const hasSameEffect = isDeepStrictEqual({ ...first?.after, until: "" }, { ...value, until: "" });
-  const sameRole = rivals.find(
+  const sameRole = layers.find(
     ({ after }) => roleOf(after as OverrideDefinition) === roleOf(value),
   );
-  return sameRole ?? (hasSameEffect ? first : undefined);
+  return sameRole ?? (movesEnd ? findTwin(layers, value) : undefined);
+}
+
+/**
+ * Whether a request repeats what a key has, with another end. A temporary raise that also names the key's standing plan
+ * does not, so it must not end that plan.
+ * @param layers all of the key.
+ */
+export function onlyMovesEnd(layers: readonly Change[], parts: readonly OverrideDefinition[]) {
+  return parts.every((part) => isDayOnly(part) || findTwin(layers, part) !== undefined);
+}
+
+/** Returns the layer that differs from a value at most in its end. */
+function findTwin(layers: readonly Change[], value: OverrideDefinition): Change | undefined {
+  return layers.find(({ after }) =>
+    isDeepStrictEqual({ ...after, until: "" }, { ...value, until: "" }),
+  );
 }
 
 /** Returns the policy that results from the value of a change; undefined if it edits a policy that does not exist. */
@@ -67,24 +82,34 @@ export function policyAfterChange(
 
 // Reading the changes of overrides
 
-/** Returns the kind of change that sets an override. A billing day beside other fields needs a change of its own. */
+/** Returns the kind of change that sets a part of an override. */
 export function kindOfOverride(value: OverrideDefinition): "override" | "plan" | "billing-day" {
   if (isDayOnly(value)) return "billing-day";
   return isPlanOnly(value) ? "plan" : "override";
 }
 
-/** Splits an override into its targets in the log. Its billing day comes last. */
+/** Splits an override into its targets in the log: its block, its limits, its plan and its billing day. */
 export function splitOverride(value: OverrideDefinition): OverrideDefinition[] {
-  const { billingDay, until } = value;
-  if (billingDay === undefined || isDayOnly(value)) return [value];
-  return [withoutBillingDay(value)!, until === undefined ? { billingDay } : { billingDay, until }];
+  const { blocked, limits, only, unlimited, plan, billingDay, until } = value;
+  const parts: OverrideDefinition[] = [];
+  if (blocked) parts.push({ blocked });
+  if (limits) parts.push(only ? { limits, only } : { limits });
+  if (unlimited) parts.push({ unlimited });
+  if (plan) parts.push({ plan });
+  if (billingDay) parts.push({ billingDay });
+  return until === undefined ? parts : parts.map((part) => ({ ...part, until }));
 }
 
-/** Returns the part of a key's override in the file that a change of this kind replaces; null if it has none. */
-export function partOfKind(inFile: ChangeValue, kind: Change["kind"]): OverrideDefinition | null {
-  if (inFile === null) return null;
+/** Whether two parts of overrides are both blocks, both limits, both plans or both billing days. */
+export function isSameSort(a: OverrideDefinition, b: OverrideDefinition): boolean {
+  return kindOfOverride(a) === kindOfOverride(b) && isBlock(a) === isBlock(b);
+}
+
+/** Returns the part of a key's override in the file that has the sort of `value`; null if it has none. */
+export function partLike(inFile: ChangeValue, value: ChangeValue): OverrideDefinition | null {
+  if (inFile === null || value === null) return null;
   const parts = splitOverride(inFile as OverrideDefinition);
-  return parts.find((part) => kindOfOverride(part) === kind) ?? null;
+  return parts.find((part) => isSameSort(part, value as OverrideDefinition)) ?? null;
 }
 
 /** Returns the override that a change has set. The change must be about an override, and must not remove it. */

@@ -1,6 +1,7 @@
 // The demands of the frontends on policies and keys. They apply to the file, and to changes at run time.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
+import { isMarkedExact, unmarkExact } from "tidegate/internal/options";
 import type { KeyAlias } from "tidegate/internal/service";
 
 /** A policy that is about to come into force. */
@@ -52,5 +53,13 @@ export function findMisfit(
   key: string,
   isOverride: boolean,
 ): string | undefined {
-  return forms?.some((form) => form.fits(key, isOverride)) ? undefined : forms?.[0]?.description;
+  return forms?.some((form) => fitsForm(form, key, isOverride))
+    ? undefined
+    : forms?.[0]?.description;
+}
+
+/** @param isOverride whether the key is that of an override, which may be a pattern. */
+export function fitsForm(form: KeyForm, key: string, isOverride: boolean): boolean {
+  const isExact = isOverride && isMarkedExact(key);
+  return isExact ? form.fits(unmarkExact(key), false) : form.fits(key, isOverride);
 }

@@ -43,11 +43,10 @@ function describeEffect(
   policyName: string,
   policy: PolicyOptions | undefined,
 ): string {
-  const { plan, limits, only, unlimited } = override;
-  if (limits === undefined) {
-    if (plan !== undefined) return `plan ${plan}`;
-    return unlimited === true ? "unlimited" : "blocked";
-  }
+  const { plan, limits, only, unlimited, blocked } = override;
+  if (blocked) return "blocked";
+  if (unlimited) return "unlimited";
+  if (limits === undefined) return `plan ${plan}`;
 
   const summary = summarizeLimits(limits);
   if (only) return `only ${summary}`;

@@ -1,19 +1,16 @@
 // The short forms that change a key: block, unblock, reset, and remove its override.
 
+import { markExact } from "tidegate/internal/options";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import type { OverrideEntry } from "../../src/node/resources.ts";
 import type { ChangeForm } from "../service.ts";
-import {
-  ExpiryField,
-  isDayOnly,
-  isPlanOnly,
-  ManyKeysWarning,
-  readExpiry,
-} from "./override-fields.tsx";
-import { describeMatches, type Target, TargetFacts } from "./target.tsx";
+import { ExpiryField, ReachField, readExpiry, readReach } from "./override-fields.tsx";
+import { OverridePreview, sortOf } from "./override-preview.tsx";
+import { asFormKey, describeMatches, type Target, TargetFacts } from "./target.tsx";
 
 export function blockForm(target: Target): ChangeForm {
-  const { policy, key, revision } = target;
+  const { policy, revision } = target;
+  const key = asFormKey(target.key);
 
   return {
     title: "Block a key",
@@ -22,14 +19,15 @@ export function blockForm(target: Target): ChangeForm {
     content: (
       <>
         <TargetFacts target={target} />
-        <ManyKeysWarning value={key} />
+        <ReachField value={key} />
         <ExpiryField />
+        <OverridePreview policy={policy} value={key} readChange={() => ({ sorts: ["block"] })} />
       </>
     ),
     method: "PUT",
     path: `policies/${policy}/overrides`,
     revision,
-    readBody: (fields) => ({ key, blocked: true, ...readExpiry(fields) }),
+    readBody: (fields) => ({ key: readReach(fields, key), blocked: true, ...readExpiry(fields) }),
   };
 }
 
@@ -65,7 +63,7 @@ export function unblockForm(explanation: Explanation): ChangeForm {
         </p>
       </>
     ),
-    readBody: () => ({ key: explanation.key }),
+    readBody: () => ({ key: markExact(explanation.key) }),
   };
 }
 
@@ -110,19 +108,28 @@ export function resetForm(explanation: Explanation): ChangeForm {
   };
 }
 
+const REMOVED = { block: "block", limits: "override", plan: "plan", day: "billing day" };
+
 export function removeOverrideForm(target: Target, override: OverrideEntry): ChangeForm {
-  const isPlan = isPlanOnly(override);
-  const isDay = isDayOnly(override);
-  const subject = isDay ? "billing day" : "override";
+  const change = override.origin?.id;
 
   return {
-    title: isPlan ? "Remove the plan" : `Remove the ${subject}`,
+    title: `Remove the ${REMOVED[sortOf(override.topLayer ?? override)]}`,
     submitLabel: "Remove",
-    content: <AffectedKeys target={target} />,
+    content: (
+      <>
+        <AffectedKeys target={target} />
+        <OverridePreview
+          policy={target.policy}
+          value={target.key}
+          readChange={() => ({ sorts: [], change })}
+        />
+      </>
+    ),
     method: "DELETE",
     path: `policies/${target.policy}/overrides`,
     revision: target.revision,
-    readBody: () => ({ key: target.key, change: override.origin?.id }),
+    readBody: () => ({ key: target.key, change }),
   };
 }
 

@@ -1,7 +1,7 @@
 // The form that creates or edits an override, which gives a key other limits, a plan, no limits at all, or a block.
 //
 // Other limits come in two kinds. By default, the override has only the limits that the user has edited, and the rest
-// follow the key's plan or the policy. With `only`, it has all limits of the form, and no others apply.
+// follow the key's other layers or the policy. With `only`, it has all limits of the form, and no others apply.
 //
 // The form shows only the fields of the chosen effect, and a field that is not shown is absent from the FormData:
 //
@@ -12,8 +12,15 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { Limit } from "tidegate";
+import {
+  isPlanOnly,
+  markExact,
+  readLimitId,
+  unmarkExact,
+  validateLimit,
+} from "tidegate/internal/options";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
-import type { OverrideEntry } from "../../src/node/resources.ts";
+import type { OverrideEntry, PolicyEntry } from "../../src/node/resources.ts";
 import { callApi } from "../api.ts";
 import { readText, withValue } from "../components/form-events.ts";
 import { TextField } from "../components/text-field.tsx";
@@ -23,18 +30,26 @@ import {
   describeChangedOptions,
   describeLimitEdits,
   hasLimitFields,
+  type LimitValues,
   readLimits,
 } from "./limit-values.ts";
 import {
   ExpiryField,
   hasExpiry,
-  isPlanOnly,
   keepsExpiry,
-  ManyKeysWarning,
+  ReachField,
   readExpiry,
+  readReach,
 } from "./override-fields.tsx";
-import { type NewLayer, OverridePreview } from "./override-preview.tsx";
-import { TargetFacts } from "./target.tsx";
+import {
+  findReplaced,
+  isOfKey,
+  type LayerChange,
+  type LayerSort,
+  OverridePreview,
+  sortOf,
+} from "./override-preview.tsx";
+import { asFormKey, type Target, TargetFacts } from "./target.tsx";
 
 /** The data that the form starts with. */
 export interface OverrideDraft {
@@ -51,13 +66,11 @@ export interface OverrideDraft {
   baseLimits: readonly Limit[];
   /** The plan that the key has now, from whichever source. */
   currentPlan?: string | undefined;
-  /** The plan that the key has through a pattern. An override for the key itself must take it over. */
-  inheritedPlan?: string | undefined;
-  /** True if the key is under a pattern with `only`. An override for the key itself must take that over too. */
-  inheritsOnly?: boolean | undefined;
+  /** All layers of the key and of its patterns, if the form starts from the limits in force. */
+  layers?: readonly OverrideEntry[] | undefined;
   /** True if `existing` is a standing override, which the form covers with a temporary one by default. */
   coversExisting?: boolean;
-  /** The override to edit. */
+  /** The layer to edit. */
   existing?: OverrideEntry | undefined;
   /** The index in `limits` of the limit that denies the key. */
   exceededIndex?: number | undefined;
@@ -66,7 +79,7 @@ export interface OverrideDraft {
 }
 
 /** The part of a draft from which the fields of the limits start. */
-type ShownLimits = Omit<OverrideDraft, "policy" | "revision" | "key">;
+type ShownLimits = Omit<OverrideDraft, "policy" | "revision">;
 
 const EFFECTS = [
   { value: "limits", label: "Other limits" },
@@ -77,35 +90,50 @@ const EFFECTS = [
 
 type Effect = (typeof EFFECTS)[number]["value"];
 
+const SORTS: Record<Effect, LayerSort> = {
+  limits: "limits",
+  plan: "plan",
+  unlimited: "limits",
+  blocked: "block",
+};
+
 /** The names of the fields that this file renders and reads. LimitFields and ExpiryField have their own readers. */
 const FIELD = { key: "key", effect: "effect", plan: "plan", only: "only" };
 
 const TYPING_PAUSE_MS = 200;
 
-/** The form edits the key's own override if that has more than a plan. Otherwise it creates a new one. */
+/** The form edits the key's temporary limits, if it has any. Otherwise it creates new ones. */
 export function draftOverride(explanation: Explanation): OverrideDraft {
-  const { policy, key, revision, override: inForce, belowBlock } = explanation;
-  const override = inForce?.blocked ? belowBlock : inForce;
-  const draft = {
+  const { policy, key, revision, override, belowBlock, layers } = explanation;
+  const existing = layers?.find(
+    (layer) => isOfKey(layer, markExact(key)) && sortOf(layer) === "limits",
+  );
+
+  return {
     policy,
-    key,
+    key: asFormKey(key),
     revision,
+    layers,
     limits: explanation.definitions,
     currentPlan: explanation.plan,
     // An override with `only` has replaced all limits of the policy.
-    baseLimits: override?.only ? [] : explanation.baseLimits,
+    baseLimits: (belowBlock ?? override)?.only ? [] : explanation.baseLimits,
     exceededIndex: findExceededLimit(explanation),
     // A block of a bare "*" yields to the key's own override.
-    isBlocked: explanation.blocked === true && inForce?.key !== "*",
+    isBlocked: explanation.blocked === true && override?.key !== "*",
+    existing,
+    coversExisting: existing !== undefined && existing.until === undefined,
   };
+}
 
-  if (override === undefined) return draft;
-  // The override of a pattern stays as it is. The form creates another for the key itself.
-  if (override.key !== key)
-    return { ...draft, inheritedPlan: override.plan, inheritsOnly: override.only };
-  // An override that only assigns a plan has no limits to edit.
-  if (isPlanOnly(override)) return draft;
-  return { ...draft, existing: override, coversExisting: override.until === undefined };
+/** Edits one layer as it was written. If that has no limits, they start from those of its plan. */
+export function editLayerForm(policy: PolicyEntry, target: Target, entry: OverrideEntry) {
+  const { topLayer, summary, origin, pinsPlan, plan = "" } = entry;
+  const layer = topLayer ? { ...topLayer, summary, origin, pinsPlan } : entry;
+
+  const baseLimits = layer.limits ? [] : (policy.baseLimits[plan] ?? policy.baseLimits[""] ?? []);
+  const draft = { ...target, limits: layer.limits ?? baseLimits, baseLimits };
+  return overrideForm(sortOf(layer) === "day" ? draft : { ...draft, existing: layer });
 }
 
 /** Returns the index of the limit that has denied the key recently, or else of the one that denies it now. */
@@ -139,34 +167,43 @@ export function overrideForm(draft: OverrideDraft): ChangeForm {
     describeEdits: (fields) =>
       hasLimitFields(fields) ? describeLimitEdits(fields, shown.limits) : undefined,
     findNothingToSave: (fields) => findNothingToSave(fields, draft, shown),
-    listSentLimits: (fields) => [...readLimitsToSave(fields, shown).keys()],
+    listSentLimits: (fields) => [...readLimitsToSave(fields, draft, shown).keys()],
   };
 }
 
 function findNothingToSave(fields: FormData, draft: OverrideDraft, shown: ShownLimits) {
   if (isUnchanged(fields, draft, shown)) return "change a value first";
 
-  const hasNoEffect = readOverride(fields, draft, shown).limits?.length === 0;
-  return hasNoEffect ? "these are the key's usual limits. Remove its override instead" : undefined;
+  const { key, limits, plan } = readOverride(fields, draft, shown);
+  if (limits?.length === 0) return "these are the key's usual limits. Remove its override instead";
+
+  // The service would give the standing layer this end.
+  const isTwin = (layer: OverrideEntry) =>
+    layer.origin !== undefined &&
+    isOfKey(layer, key) &&
+    layer.until === undefined &&
+    (fields.get(FIELD.effect) === "unlimited"
+      ? layer.unlimited
+      : !limits && plan && layer.plan === plan);
+  return hasExpiry(fields) && shown.layers?.some(isTwin)
+    ? "the key has this already. To give it an end, press its Edit"
+    : undefined;
 }
 
-function readLayer(fields: FormData, shown: ShownLimits): NewLayer {
-  const effect = fields.get(FIELD.effect);
-  const isTemporary = hasExpiry(fields);
-  if (effect === "blocked") return { kind: "block", isTemporary, hasEffectOf: () => true };
-  if (effect === "plan") {
-    return {
-      kind: "plan",
-      isTemporary,
-      hasEffectOf: ({ plan }) => plan === fields.get(FIELD.plan),
-    };
-  }
+function readChange(fields: FormData, draft: OverrideDraft): LayerChange {
+  const sort = SORTS[fields.get(FIELD.effect) as Effect];
+  const { key = "", existing, coversExisting } = draft;
+  const editsExisting =
+    existing !== undefined &&
+    !coversExisting &&
+    sortOf(existing) === sort &&
+    isOfKey(existing, readReach(fields, key));
 
-  // Unchanged limits are saved only to give a temporary override another end, or from the button Edit.
-  const isSaved = !shown.coversExisting && hasUnchangedLimits(fields, shown);
-  const hasEffectOf = ({ unlimited }: OverrideEntry) =>
-    unlimited ? effect === "unlimited" : isSaved;
-  return { kind: "limits", isTemporary, hasEffectOf };
+  return {
+    sorts: sort === "limits" && fields.get(FIELD.plan) ? [sort, "plan"] : [sort],
+    isTemporary: hasExpiry(fields),
+    change: editsExisting ? existing.origin?.id : undefined,
+  };
 }
 
 function hasUnchangedLimits(fields: FormData, shown: ShownLimits): boolean {
@@ -196,11 +233,12 @@ function isUnchanged(fields: FormData, draft: OverrideDraft, shown: ShownLimits)
 /** Members that do not apply are undefined, so the JSON omits them. */
 function readOverride(fields: FormData, draft: OverrideDraft, shown: ShownLimits) {
   const effect = fields.get(FIELD.effect);
-  const limits = [...readLimitsToSave(fields, shown).values()];
+  const limits = [...readLimitsToSave(fields, draft, shown).values()];
   const plan = fields.get(FIELD.plan) || undefined;
 
   return {
-    key: draft.key ?? readText(fields, FIELD.key),
+    key: readReach(fields, draft.key ?? readText(fields, FIELD.key)),
+    change: readChange(fields, draft).change,
     limits: effect === "limits" && (limits.length > 0 || !plan) ? limits : undefined,
     plan,
     only: effect === "limits" ? fields.has(FIELD.only) : undefined,
@@ -210,27 +248,36 @@ function readOverride(fields: FormData, draft: OverrideDraft, shown: ShownLimits
   };
 }
 
-/** Returns limits by their id. Without `only`, it omits the unchanged ones, so that they follow a new plan. */
-function readLimitsToSave(fields: FormData, { limits, baseLimits }: ShownLimits) {
+/** Returns limits by their id. Without `only`, it copies none from the policy, a plan or a layer that stays. */
+function readLimitsToSave(fields: FormData, draft: OverrideDraft, shown: ShownLimits) {
+  const { key = "", limits, baseLimits, layers = [] } = shown;
   const limitsByIndex = readLimits(fields, limits);
   if (fields.has(FIELD.only)) return limitsByIndex;
 
-  const edited = [...limitsByIndex].filter(
-    ([index, limit]) => describeChangedOptions(baseLimits[index], limit).length > 0,
-  );
-  return new Map(edited);
+  const replaced = findReplaced(layers, readReach(fields, key), readChange(fields, draft));
+  const kept = layers.filter((layer) => !replaced.includes(layer));
+
+  const toSave = [...limitsByIndex].flatMap(([index, limit]) => {
+    const differsFrom = (other?: Limit) => describeChangedOptions(other, limit).length > 0;
+    const findIn = (list: OverrideEntry[]) =>
+      list
+        .flatMap((layer) => layer.limits?.flatMap(validateLimit) ?? [])
+        .find((other) => readLimitId(other) === limits[index]?.name);
+
+    if (!findIn(kept)) return differsFrom(baseLimits[index]) ? [[index, limit] as const] : [];
+    const saved = differsFrom(limits[index]) ? limit : findIn(replaced);
+    return saved ? [[index, saved] as const] : [];
+  });
+  return new Map<number, LimitValues>(toSave);
 }
 
-/**
- * An override pins a plan if it names one. Its unedited limits then follow that plan, and otherwise whichever plan the
- * key has. The form starts with the plan that is pinned now, by this override or by that of a pattern.
- */
-function findPreselectedPlan({ existing, inheritedPlan }: ShownLimits): string | undefined {
-  return existing?.pinsPlan ? existing.plan : inheritedPlan;
+/** Version 0.2 has stored some plans in one layer with limits. An edit of such a layer must keep its plan. */
+function findPreselectedPlan({ existing }: ShownLimits): string | undefined {
+  return existing?.pinsPlan ? existing.plan : undefined;
 }
 
-function startsWithOnly({ existing, inheritsOnly }: ShownLimits): boolean {
-  return Boolean(existing?.only ?? inheritsOnly);
+function startsWithOnly({ existing }: ShownLimits): boolean {
+  return existing?.origin !== undefined && existing.only === true;
 }
 
 /** Loads the present limits of the key, if the draft has no key or is a block. Undefined until then. */
@@ -245,7 +292,7 @@ function useLimitsOfKey(draft: OverrideDraft, key: string): ShownLimits | undefi
     let isCancelled = false;
     const timer = window.setTimeout(async () => {
       const { data } = await callApi<Explanation>(
-        `explain?${new URLSearchParams({ policy, key })}`,
+        `explain?${new URLSearchParams({ policy, key: unmarkExact(key) })}`,
       );
       if (!isCancelled) setLimits(data === undefined ? draft : draftOverride(data));
     }, TYPING_PAUSE_MS);
@@ -294,7 +341,7 @@ function OverrideFields({ draft, onShow }: OverrideFieldsProps) {
           onInput={withValue((text) => setKey(text.trim()))}
         />
       )}
-      <ManyKeysWarning value={key} />
+      <ReachField value={key} mayBeExact={existing?.key !== key} />
       {shown.isBlocked && effect !== "blocked" && (
         <p class="notice warn">This key stays blocked until its block ends, or you unblock it.</p>
       )}
@@ -311,7 +358,7 @@ function OverrideFields({ draft, onShow }: OverrideFieldsProps) {
         <OverridePreview
           policy={policy}
           value={key}
-          readLayer={(fields) => readLayer(fields, shown)}
+          readChange={(fields) => readChange(fields, draft)}
         />
       )}
     </>
@@ -357,21 +404,23 @@ function CustomLimits({ draft, plans }: { draft: ShownLimits; plans: string[] })
   const { limits, baseLimits, exceededIndex } = draft;
   const [only, setOnly] = useState(startsWithOnly(draft));
   const plan = findPreselectedPlan(draft);
+  // Without `only`, the form can remove no limit but those that the edited layer has added.
+  const mayHaveOthers = draft.layers?.some((layer) => layer.limits && layer !== draft.existing);
+  const fixedCount = mayHaveOthers || draft.coversExisting ? limits.length : baseLimits.length;
 
   return (
     <>
       <LimitFields
         initial={limits}
         exceededIndex={exceededIndex}
-        fixedCount={only ? 0 : baseLimits.length}
+        fixedCount={only ? 0 : fixedCount}
         newLimitsNeedName
       />
       <details open={startsWithOnly(draft) || Boolean(plan)}>
         <summary>The limits that you leave unchanged</summary>
         <label class="choice">
           <input type="checkbox" name={FIELD.only} checked={only} onChange={() => setOnly(!only)} />
-          Only these limits. If unchecked, limits that you do not edit follow the policy or the
-          plan.
+          Only these limits. If unchecked, limits that you do not edit stay as they are.
         </label>
         {!only && plans.length > 0 && <PlanField plans={plans} selected={plan} isOptional />}
       </details>

@@ -1,5 +1,6 @@
 // The target of a form: the policy and the key that it changes.
 
+import { hasWildcard, isMarkedExact, markExact } from "tidegate/internal/options";
 import { Facts } from "../components/layout.tsx";
 import { Key } from "../components/links.tsx";
 
@@ -23,6 +24,11 @@ export function TargetFacts({
 
 /** Describes the keys that a pattern or an IP range matches. Returns undefined for a single key. */
 export function describeMatches(key: string) {
-  if (key.includes("*")) return "every key that matches this pattern; * stands for any text";
+  if (hasWildcard(key)) return "every key that matches this pattern; * stands for any text";
   return IP_RANGE.test(key) ? "every IP address in this range" : undefined;
+}
+
+/** Returns a caller's key as a form starts with it. If it looks like a pattern, the form then asks which is meant. */
+export function asFormKey(key: string) {
+  return isMarkedExact(key) ? markExact(key) : key;
 }

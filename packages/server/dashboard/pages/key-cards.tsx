@@ -10,9 +10,11 @@ import { Byline } from "../components/origin.tsx";
 import { TextField } from "../components/text-field.tsx";
 import { formatDuration, formatExact, formatTime, withLocalTimes } from "../format.ts";
 import { removeOverrideForm } from "../forms/key-forms.tsx";
+import { editLayerForm } from "../forms/override-form.tsx";
+import { sortOf } from "../forms/override-preview.tsx";
 import { undoForm } from "../forms/undo-form.tsx";
 import { linkTo } from "../routes.ts";
-import { useMayChange } from "../service.ts";
+import { useMayChange, useService } from "../service.ts";
 
 const WRONG_COST = 'Enter a whole number, or the units of this policy, such as {"tokens": 1200}.';
 
@@ -123,11 +125,13 @@ export function GrantsCard({ explanation: { grants, policy, revision } }: CardPr
 export function OverrideCard({ explanation }: CardProps) {
   const { override, layers = [], policy, revision } = explanation;
   const mayChange = useMayChange(policy);
+  const policyEntry = useService().policies.find(({ name }) => name === policy);
   if (layers.length === 0) return undefined;
 
   const rows = layers.map((layer) => {
     const { key, origin, summary } = layer;
-    const removeForm = removeOverrideForm({ policy, key, revision }, layer);
+    const target = { policy, key, revision };
+    const isEditable = policyEntry !== undefined && sortOf(layer) !== "day";
 
     // A layer without an origin is from the configuration file, and can only be removed there.
     return (
@@ -137,7 +141,14 @@ export function OverrideCard({ explanation }: CardProps) {
           <p class="lead">{withLocalTimes(summary)}</p>
           <Byline origin={origin} code={layer.code} />
         </div>
-        {mayChange && origin && <FormButton form={removeForm}>Remove</FormButton>}
+        {mayChange && origin && (
+          <div class="actions">
+            <FormButton form={removeOverrideForm(target, layer)}>Remove</FormButton>
+            {isEditable && (
+              <FormButton form={editLayerForm(policyEntry, target, layer)}>Edit</FormButton>
+            )}
+          </div>
+        )}
       </li>
     );
   });

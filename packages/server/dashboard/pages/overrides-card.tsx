@@ -1,5 +1,6 @@
 // The overrides on the page of a policy, with the buttons that add, edit and remove them.
 
+import { isMarkedExact, unmarkExact } from "tidegate/internal/options";
 import type { OverrideEntry, OverridePage, PolicyEntry } from "../../src/node/resources.ts";
 import { FormButton } from "../components/form-button.tsx";
 import { Card, Loading } from "../components/layout.tsx";
@@ -8,8 +9,7 @@ import { FilterField, SearchResults, useSearch } from "../components/lists.tsx";
 import { Byline } from "../components/origin.tsx";
 import { withLocalTimes } from "../format.ts";
 import { removeOverrideForm } from "../forms/key-forms.tsx";
-import { isDayOnly } from "../forms/override-fields.tsx";
-import { overrideForm } from "../forms/override-form.tsx";
+import { editLayerForm, overrideForm } from "../forms/override-form.tsx";
 import { useMayChange, useService } from "../service.ts";
 
 /** The entry of `baseLimits` for keys without a plan. */
@@ -23,7 +23,7 @@ export function OverridesCard({ policy }: { policy: PolicyEntry }) {
   );
 
   const revision = data?.revision ?? service.revision;
-  const limits = limitsOfPlan(policy, NO_PLAN);
+  const limits = policy.baseLimits[NO_PLAN] ?? [];
   const addForm = overrideForm({ policy: policy.name, revision, limits, baseLimits: limits });
 
   const controls = (
@@ -62,19 +62,15 @@ interface OverrideRowProps {
 
 function OverrideRow({ policy, override, revision }: OverrideRowProps) {
   const mayChange = useMayChange(policy.name);
-  const { key, origin, summary, plan = NO_PLAN } = override;
+  const { key, origin, summary } = override;
   const target = { policy: policy.name, key, revision };
-
-  // An override that has limits is edited as it was written. Any other starts from the limits of its plan.
-  const baseLimits = override.limits ? [] : limitsOfPlan(policy, plan);
-  const limits = override.limits ?? baseLimits;
-  const draft = { ...target, limits, baseLimits };
-  const editForm = overrideForm(isDayOnly(override) ? draft : { ...draft, existing: override });
+  const editForm = editLayerForm(policy, target, override);
 
   return (
     <li class="entry">
       <div>
-        <KeyLink policy={policy.name} value={key} />
+        <KeyLink policy={policy.name} value={unmarkExact(key)} />
+        {isMarkedExact(key) && <span class="badge">only this key</span>}
         <p>{withLocalTimes(summary)}</p>
         <Byline origin={origin} />
       </div>
@@ -86,8 +82,4 @@ function OverrideRow({ policy, override, revision }: OverrideRowProps) {
       )}
     </li>
   );
-}
-
-function limitsOfPlan({ baseLimits }: PolicyEntry, plan: string) {
-  return baseLimits[plan] ?? baseLimits[NO_PLAN] ?? [];
 }

@@ -1,7 +1,14 @@
 // The file of `overridesFile`: a header line, and a row for each key with its plan and its billing day.
 
 import type { OverrideOptions } from "tidegate";
-import { isDayOnly, isPlanOnly, ownCopy, show } from "tidegate/internal/options";
+import {
+  isDayOnly,
+  isPlanOnly,
+  markExact,
+  ownCopy,
+  show,
+  unmarkExact,
+} from "tidegate/internal/options";
 import { toIso } from "tidegate-control/base";
 import { isRoundedNumber } from "tidegate-schema";
 import { isNull, type Row } from "tidegate-schema/table";
@@ -32,9 +39,10 @@ export function writeCsvHeader({ hasBillingDay }: CsvLayout): string {
 
 /** Whether an override can be a row, which both a spreadsheet and readCsvRows() take for what it is. */
 export function fitsCsv(override: OverrideOptions): boolean {
-  const { key } = override;
+  const key = unmarkExact(override.key);
   if (!isPlanOnly(override) && !isDayOnly(override)) return false;
-  if (key.includes("*")) return false;
+  // A row has no pattern.
+  if (markExact(key) !== override.key) return false;
 
   // UTF-8 cannot encode half of a surrogate pair.
   return key.isWellFormed() && !looksLikeFormula(key) && !isRoundedNumber(key);
@@ -43,7 +51,7 @@ export function fitsCsv(override: OverrideOptions): boolean {
 /** The override must pass `fitsCsv`. */
 export function writeCsvRow(override: OverrideOptions, { hasBillingDay }: CsvLayout): string {
   const { key, plan, until = "", billingDay } = override;
-  const cells = [key, plan, typeof until === "number" ? toIso(until) : until.trim()];
+  const cells = [unmarkExact(key), plan, typeof until === "number" ? toIso(until) : until.trim()];
   return writeCsvLine(hasBillingDay ? [...cells, billingDay] : cells);
 }
 
@@ -83,15 +91,10 @@ export function readCsvRows(
       );
     }
 
-    // The rows are data, and a customer may have chosen the name "*".
-    if (key.includes("*")) {
-      const remedy = "delete the row, or move it to the policy's overrides if you mean a pattern";
-      throw new CsvError(`key ${show(key)} would match other keys too: ${remedy}`, row.line);
-    }
-
-    // The key is a slice of the file, which it would keep in memory.
+    // The rows are data, and a customer may have chosen the name "*". The key is copied, because it is a slice of the
+    // file, which it would keep in memory.
     const override = {
-      key: ownCopy(key),
+      key: ownCopy(markExact(key)),
       ...(!hasNoPlan && { plan: plan ?? writtenPlan }),
       ...(billingDay !== undefined && { billingDay }),
     };

@@ -6,7 +6,13 @@
 
 import { hash } from "node:crypto";
 import { isIP } from "node:net";
-import { countedKey } from "tidegate/internal/options";
+import {
+  countedKey,
+  hasWildcard,
+  isMarkedExact,
+  markExact,
+  unmarkExact,
+} from "tidegate/internal/options";
 import type { KeyHasher } from "tidegate-control";
 import { createKeyAlias } from "./hashed-overrides.ts";
 
@@ -93,7 +99,10 @@ export function createKeyHasher(allLayouts: readonly KeyLayout[]): KeyHasher | u
   return {
     id: JSON.stringify(layouts),
     ofKey,
-    ofOverride: (key) => (key.includes("*") ? layouts.reduce(hashInPattern, key) : ofKey(key)),
+    ofOverride(key) {
+      if (isMarkedExact(key)) return markExact(ofKey(unmarkExact(key)));
+      return hasWildcard(key) ? layouts.reduce(hashInPattern, key) : ofKey(key);
+    },
     alias: createKeyAlias(
       spell,
       (pattern) => pattern.includes(HASH_MARK) || HASHED_LONG_KEY.test(pattern),

@@ -1,6 +1,7 @@
 // Finds the override of a key whose credentials may be hashed in the overrides. The usual rule applies, by which the
 // pattern with the most characters wins. A hash counts as long as its credential, so hashing never changes the winner.
 
+import { hasWildcard } from "tidegate/internal/options";
 import type { KeyAlias } from "tidegate/internal/service";
 
 /**
@@ -20,7 +21,8 @@ export function createKeyAlias(
       patterns.find(hashed, (entry) => {
         if (!hasHash(entry.options.key)) return false;
 
-        const pattern = unhash(entry.options.key, hashed, key);
+        const written = entry.options.key;
+        const pattern = hasWildcard(written) ? unhash(written, hashed, key) : written;
         const isBetter = bestPattern === undefined || isAsSpecific(pattern, bestPattern);
         if (isBetter && (accepts?.(entry) ?? true)) [best, bestPattern] = [entry, pattern];
         return false;
@@ -42,7 +44,7 @@ function unhash(pattern: string, hashed: string, key: string): string {
 
 /** A key without "*" comes first, then the longer pattern, and then the one with more characters before its "*". */
 function isAsSpecific(pattern: string, other: string): boolean {
-  if (!pattern.includes("*")) return true;
-  if (!other.includes("*")) return false;
+  if (!hasWildcard(pattern)) return true;
+  if (!hasWildcard(other)) return false;
   return (pattern.length - other.length || pattern.indexOf("*") - other.indexOf("*")) >= 0;
 }

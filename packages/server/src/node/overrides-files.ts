@@ -5,8 +5,10 @@ import {
   canonicalKey,
   describeProblem,
   didYouMean,
+  isMarkedExact,
   ownCopy,
   show,
+  unmarkExact,
 } from "tidegate/internal/options";
 import { overrideEntries, parsePart, type ReportProblem, whyUnreadable } from "tidegate-schema";
 import type { Loading } from "../config/loading.ts";
@@ -45,8 +47,11 @@ export function appendOverrideRows(
 
   const problems = new RowProblems(file, loading);
   const lookalikes = new LookalikeKeys();
+  let firstExactRow: string | undefined;
   const syntaxError = readCsvRows(bytes, Object.keys(plans), (row, line) => {
     lookalikes.check(row.key, line);
+    if (isMarkedExact(row.key))
+      firstExactRow ??= `${file}:${line}: key ${show(unmarkExact(row.key))}`;
     for (const message of tryToAdd(row, line)) problems.report(message, line);
   });
   if (syntaxError !== undefined) problems.report(syntaxError.message, syntaxError.line);
@@ -54,6 +59,11 @@ export function appendOverrideRows(
 
   const warning = lookalikes.describe(file);
   if (warning !== undefined) loading.warnings.push(warning);
+  if (firstExactRow !== undefined) {
+    loading.warnings.push(
+      `${firstExactRow} matches only itself; a pattern or an IP range belongs in the policy's overrides`,
+    );
+  }
 
   loading.csvRows.set(name, list.positions);
   return list.overrides;

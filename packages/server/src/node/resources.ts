@@ -186,6 +186,13 @@ export const change = resource("Change", {
   undoSummary: v.optional(
     text("If the change can be undone, the limits that would apply afterwards, in words."),
   ),
+  furtherRevisions: v.optional(
+    listOf(
+      count(),
+      "Only in the answer to an edit that has set several layers, such as limits and a plan: the revisions of " +
+        "its other changes. Each has an undo of its own.",
+    ),
+  ),
   undoes: v.optional(text("The id of the change that this one undoes.")),
   undoesRevision: v.optional(
     count(
@@ -227,10 +234,14 @@ export const changeList = resource("ChangeList", {
 export const overrideEntry = resource("Override", {
   ...overrideEntries,
   summary: text(),
+  topLayer: optionalOf(
+    resource("OverrideLayer", overrideEntries),
+    "If this override combines several layers: the one that `origin` has set.",
+  ),
   pinsPlan: v.optional(
     flag(
-      "True if `plan` was set together with the limits of this override. Assigning another plan to the key " +
-        "then has no effect while the override lasts.",
+      "True if version 0.2 has stored `plan` together with the limits of this override. Assigning " +
+        "another plan to the key then has no effect while the override lasts.",
     ),
   ),
   origin: v.optional(origin),

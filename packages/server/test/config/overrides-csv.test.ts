@@ -25,7 +25,7 @@ const YAML = `policies:
     limits: &l [{ algorithm: fixed-window, limit: 1, window: 1s }]
     plans: { pro: *l, pro-plus: *l }
     overridesFile: c.csv
-    overrides: [{ key: "2001:db8::/32", blocked: true }]
+    overrides: [{ key: "2001:db8::/64", blocked: true }]
 `;
 
 /** Loads a configuration with `csv` as the file c.csv. */
@@ -47,10 +47,18 @@ test("the example of the documentation has two customers", async () => {
   );
 });
 
-test("a row whose key would be a pattern is rejected", async () => {
-  const loaded = await loadWithCsv("key,plan\nbob,pro\na*,pro\n");
+test("a row is never a pattern or a range, and is written back as it was", async () => {
+  const rows = "a*,pro,\n0.0.0.0/0,pro,\n::/0,pro,\n2001:db8:1:2::/64,pro,\n";
+  const loaded = await loadWithCsv(CSV_HEADER + rows);
 
-  assert.match(JSON.stringify(loaded), /a\*.* would match other keys too/);
+  const overrides = accepted(loaded).policies.api!.overrides!.slice(1);
+  assert.deepEqual(
+    overrides.map(({ key }) => key),
+    ["exact(a*)", "exact(0.0.0.0/0)", "exact(::/0)", "2001:db8:1:2::/64"],
+  );
+  assert.match(JSON.stringify(loaded), /c.csv:2: key ..a\*.. matches only itself/);
+  assert.equal(writeCsvRows(overrides.filter(fitsCsv)), rows);
+  assert.equal(fitsCsv({ key: "10.0.0.0/8", plan: "pro" }), false);
 });
 
 const UNTIL = "2099-01-31T12:00:00+01:00";
@@ -67,7 +75,7 @@ for (const [writer, csv] of Object.entries(CSV_BY_WRITER)) {
     const { overrides, ...others } = accepted(await loadWithCsv(csv)).policies.api!;
 
     assert.deepEqual(overrides, [
-      { key: "2001:db8::/32", blocked: true },
+      { key: "2001:db8::/64", blocked: true },
       { key: "007", plan: "pro" },
       { key: 'a,"b"', plan: "pro-plus", until: UNTIL },
     ]);
@@ -283,7 +291,7 @@ const WRONG_FILES = [
   },
   {
     name: "a key of the YAML",
-    csv: `${CSV_HEADER}2001:DB8::/32,pro,`,
+    csv: `${CSV_HEADER}2001:DB8::/64,pro,`,
     expected: /^c.csv:2:1: .* policies.api.overrides\[0\]$/,
   },
 ] as const;

@@ -78,7 +78,7 @@ test("an override may have both a plan and a limit", async (context) => {
     `override set api d --plan pro ${CALLS_50_PER_HOUR} --reason r`,
   );
 
-  assert.match(summary, /: plan pro with 50 per 1h\n/);
+  assert.match(summary, /: 50 per 1h .*; and in #2: plan pro\n.*\n.*undo 1 .* && tidegate undo 2/);
 });
 
 test("policy export has the plans and the overrides", async (context) => {

@@ -1,7 +1,7 @@
 // Parses and checks keys that are IP addresses or ranges, such as "10.0.0.0/8".
 
 import { unwrapIpv4 } from "./embedded-ipv4.ts";
-import { formatAddress, type IpAddress, keepPrefix, parseAddress } from "./ip-address.ts";
+import { formatAddress, type IpAddress, isIpv4, keepPrefix, parseAddress } from "./ip-address.ts";
 import { optionError } from "./options.ts";
 import type { FieldName } from "./problem.ts";
 
@@ -40,6 +40,13 @@ export function canonicalKey(key: string): string {
 /** Whether a key is an IP address or a range. It may still be one that rejectMalformedRange() throws for. */
 export function isAddressRange(key: string): boolean {
   return parseRange(key) !== undefined;
+}
+
+/** Whether a key is written like a range of several clients, validly or not. An IPv6 client has a whole /64. */
+export function looksLikeWideRange(key: string): boolean {
+  const range = key.includes("/") ? parseRange(key) : undefined;
+  if (range === undefined) return OTHER_NOTATION.test(key);
+  return isIpv4(range.address) || range.length < 64;
 }
 
 /**

@@ -8,7 +8,8 @@
 //   setPublished()   a service, from what applications have published
 //   setCode()        an application, from its own code; copyFromCode() and deleteCode() follow its edits
 
-import type { CoordinationName, PolicyOptions } from "tidegate";
+import type { CoordinationName, OverrideOptions, PolicyOptions } from "tidegate";
+import { unmarkExact } from "tidegate/internal/options";
 import { atOnce, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
@@ -24,6 +25,7 @@ import {
 import { HeapBudget } from "../heap-budget.ts";
 import type { KeyForm, KeyHasher, PolicyRules } from "../policy-rules.ts";
 import type { Problems } from "../problems.ts";
+import { US_PER_MS } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { type PolicySet, PolicyTable, type PolicyTableOptions } from "./policy-table.ts";
 import { PolicyUpdater, type PolicyUpdaterOptions } from "./policy-updater.ts";
@@ -149,6 +151,12 @@ export class LivePolicies {
   /** Returns the changes in force for a policy, or for the plan or the other overrides of a key. */
   layersOf(target: ChangeTarget): Change[] {
     return this.#options.log.layersOf(target, this.#clock.nowMs());
+  }
+
+  /** Returns the override that the key of an override has now, apart from any block. It may be that of a pattern. */
+  findBelowBlocks(policy: string, key: string): OverrideOptions | undefined {
+    const nowUs = US_PER_MS * this.#clock.nowMs();
+    return this.byName.get(policy)?.overrides.findBelowBlocks(unmarkExact(key), nowUs)?.options;
   }
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */

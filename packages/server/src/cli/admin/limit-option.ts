@@ -5,7 +5,7 @@
 // --limit "token-bucket capacity=200" changes the capacity, and keeps the refill.
 
 import { isDeepStrictEqual } from "node:util";
-import type { Limit, PolicyOptions } from "tidegate";
+import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import {
   ALGORITHMS,
   derivedName,
@@ -74,20 +74,39 @@ function expandBursts(limits: readonly Limit[]): Limit[] {
   return limits.flatMap(validateLimit);
 }
 
+/** The place of a new override. */
+interface Surroundings {
+  readonly policy: string;
+  readonly definition: PolicyOptions;
+  /** The plan that is set together with it. */
+  readonly plan: string | undefined;
+  /** The key's layers below it and those of its patterns, from the top. */
+  readonly below: readonly OverrideOptions[];
+}
+
 /** Fills in an override's limit from the limits that it replaces, so that raising a quota keeps its billing day. */
-export function completeOverride(
-  policy: string,
-  { limits, plans = {} }: PolicyOptions,
-  plan: string | undefined,
-  limit: Limit,
-): Limit {
+export function completeOverride(surroundings: Surroundings, limit: Limit): Limit {
   // A burst stands for two limits, so there is no single match to inherit from.
   if (limit.algorithm === "burst") return limit;
 
+  const { raised, lists } = listReplaceable(surroundings);
+  const matches = lists.flatMap((list) => findMatch(surroundings.policy, list, limit) ?? []);
+  const ids = [limit.name, ...matches.map(readLimitId)];
+  const current = raised.find((candidate) => ids.includes(readLimitId(candidate)));
+  return { ...inheritOptions(current ? [current] : matches, limit), name: limit.name };
+}
+
+/** Returns the lists of limits that the key may start from, and the limits of the layers on top of them. */
+function listReplaceable({ definition: { limits, plans = {} }, plan, below }: Surroundings) {
+  if (plan !== undefined) return { raised: [], lists: [plans[plan] ?? []] };
+
+  const base = below.find((layer) => layer.only || layer.plan !== undefined);
+  const above = base === undefined ? below : below.slice(0, below.indexOf(base) + 1);
+  const raised = expandBursts(above.flatMap((layer) => layer.limits ?? []));
+
   // Without a plan, the override applies whichever plan a request has.
-  const lists = plan === undefined ? [limits, ...Object.values(plans)] : [plans[plan] ?? []];
-  const replaced = lists.flatMap((list) => findMatch(policy, list, limit) ?? []);
-  return { ...inheritOptions(replaced, limit), name: limit.name };
+  if (base === undefined) return { raised, lists: [limits, ...Object.values(plans)] };
+  return { raised, lists: [base.only ? base.limits! : (plans[base.plan!] ?? [])] };
 }
 
 /**

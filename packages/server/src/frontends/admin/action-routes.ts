@@ -2,15 +2,15 @@
 // the log of changes first, so that none happens without a record. The path parameter is the name of the policy.
 
 import type { ResetOptions } from "tidegate";
-import { countedKey, show } from "tidegate/internal/options";
+import { canonicalKey, countedKey, show, unmarkExact } from "tidegate/internal/options";
 import { looksLikePattern, validateReset } from "tidegate/internal/service";
 import { isBlock, runAction } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
 import type { Edit } from "../../node/changes/edits.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { Explanation } from "../../node/reports/explanation-resources.ts";
-import type { ChangeEntry } from "../../node/resources.ts";
-import { findPolicy, requirePermission } from "./admin-call.ts";
+import type { ChangeEntry, OverrideEntry } from "../../node/resources.ts";
+import { findPolicy, readOverrideKey, requirePermission } from "./admin-call.ts";
 import { type EditCall, recordEdit } from "./edits/record-change.ts";
 import { recordRemoval } from "./edits/repeatable-edits.ts";
 
@@ -56,37 +56,50 @@ function summarizeReset(
  * A key can be blocked by an override, by a block in the store, or by both. An override hides the block in the store,
  * so it is removed first, and then the key is read again.
  */
-export async function unblock(call: EditCall, { key }: { key: string }): Promise<ChangeEntry> {
+export async function unblock(call: EditCall, request: { key: string }): Promise<ChangeEntry> {
   authorize(call);
+  const key = unmarkExact(request.key);
+  const overrideKey = readOverrideKey(call, request.key);
   const before = await readKeyState(call, key);
-  if (!before.override?.blocked) return endStoredBlock(call, key, before);
+  const hasOwnBlock = before.layers?.some(
+    (layer) => layer.blocked && isSameKey(layer, overrideKey),
+  );
+  if (!hasOwnBlock && !before.override?.blocked) return endStoredBlock(call, key, before);
 
-  const removal = await removeBlockingOverride(call, key, before.override.key, before);
+  requirePermission(needing("admin", call), before.policy);
+  if (!hasOwnBlock) {
+    const detail = `This key is blocked as ${show(before.override!.key)}; pass that to end the block.`;
+    throw new ProblemError("conflict", detail);
+  }
+  const removal = await removeBlockingOverride(call, overrideKey, before);
 
   // The policy may have been removed while the removal was being stored.
   authorize(call);
   const after = await readKeyState(call, key);
-  return mayHaveStoredBlock(key, after) ? endStoredBlock(call, key, after) : removal;
-}
-
-function mayHaveStoredBlock(key: string, state: Explanation): boolean {
+  if (after.override?.blocked) {
+    return { ...removal, summary: `${removal.summary}; ${describeBlock(after.override)}` };
+  }
   // A pattern such as "bot-*" names only an override. The store blocks single keys.
-  if (looksLikePattern(key)) return false;
-  return mayBeBlocked(state) && !state.override?.blocked;
+  const mayHaveStoredBlock = !looksLikePattern(request.key) || key !== request.key;
+  return mayHaveStoredBlock && mayBeBlocked(after) ? endStoredBlock(call, key, after) : removal;
 }
 
-async function removeBlockingOverride(
+function isSameKey({ key }: OverrideEntry, overrideKey: string): boolean {
+  return canonicalKey(key) === canonicalKey(overrideKey);
+}
+
+function describeBlock({ key, origin, code }: OverrideEntry): string {
+  const remedy = origin
+    ? "unblock that too"
+    : `delete its blocked: true in the ${code ? "code" : "file"}`;
+  return `the key stays blocked as ${show(key)}, so ${remedy}`;
+}
+
+function removeBlockingOverride(
   call: EditCall,
-  key: string,
   overrideKey: string,
   { policy, revision }: Explanation,
 ): Promise<ChangeEntry> {
-  requirePermission(needing("admin", call), policy);
-  if (overrideKey !== call.node.control.policies.hashOverrideKey(policy, key)) {
-    const detail = `This key is blocked as ${show(overrideKey)}; pass that to end the block.`;
-    throw new ProblemError("conflict", detail);
-  }
-
   // Nothing but a block is removed, so the caller need not pass a revision.
   const by = { ...call.by, revision: call.by.revision ?? revision };
   const target = { kind: "override", policy, key: overrideKey } as const;

@@ -1,6 +1,6 @@
 // A request to the admin API, and the policies that its caller may see.
 
-import { unknownName } from "tidegate/internal/options";
+import { isMarkedExact, markExact, unknownName, unmarkExact } from "tidegate/internal/options";
 import type { Caller } from "../../access/caller.ts";
 import { ProblemError } from "../../base/problem.ts";
 import type { StatusView } from "../../node/reports/status.ts";
@@ -54,3 +54,13 @@ export function listReadablePolicies({ node, caller }: AdminCall): string[] {
 
 /** Returns the time on the shared clock, by which changes expire. */
 export const sharedNowMs = ({ node }: AdminCall) => node.sharedClock.nowMs();
+
+/** Returns the key of an override in its stored form. */
+export function readOverrideKey({ node, pathParameter: policy }: AdminCall, key: string): string {
+  return node.control.policies.hashOverrideKey(policy, dropNeedlessMark(key));
+}
+
+/** A program may put any key into "exact()", without asking whether it looks like a pattern. */
+export function dropNeedlessMark(key: string): string {
+  return isMarkedExact(key) ? markExact(unmarkExact(key)) : key;
+}

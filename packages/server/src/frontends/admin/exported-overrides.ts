@@ -3,21 +3,28 @@
 
 import type { Limit, OverrideOptions } from "tidegate";
 import { readLimitId } from "tidegate/internal/options";
-import { type Change, isBlock, type LivePolicy, type OverrideDefinition } from "tidegate-control";
+import {
+  type Change,
+  defineOverride,
+  isSameSort,
+  type LivePolicy,
+  type OverrideDefinition,
+  splitOverride,
+  untilOf,
+} from "tidegate-control";
 import type { Control } from "../../node/changes/control.ts";
 import { overridesAt } from "../../node/reports/pages.ts";
 
 export type ExportedOverride = OverrideOptions & {
   /** Set if a temporary block or limit is in force instead of this override. */
   readonly isTemporarilyReplaced?: true;
-  /** The standing changes that stay in the log, because a file has only one entry for each key. */
+  /** The standing changes that stay in the log, because the file has a temporary entry for their key. */
   readonly leftOut?: readonly Change[];
 };
 
 /**
- * Lists the overrides in force, but looks through temporary changes to an override that lasts longer. For example, a
- * key with the plan "pro" that is blocked for an hour is listed with its plan. The block stays in the log of changes.
- * So does an operator's standing block, if it would take the place of the key's plan or limits in the file.
+ * Lists one override for each key, with its standing block, limits, plan and billing day. For example, a key with the
+ * plan "pro" that is blocked for an hour is listed with its plan. That block stays in the log of changes.
  */
 export function* listLastingOverrides(
   { policies, changes }: Control,
@@ -28,42 +35,36 @@ export function* listLastingOverrides(
   if (policy === undefined) return;
 
   for (const override of overridesAt(policy, nowMs)) {
-    const { key, until } = override;
-    const isTemporaryChange = until !== undefined && policies.findChange(name, key) !== undefined;
-    const lasting = isTemporaryChange ? policy.overrides.chainOf(key).at(-1)!.options : override;
-    const exported =
-      lasting === override ? override : { ...lasting, isTemporarilyReplaced: true as const };
-    const hidesLayers = lasting.blocked || lasting.unlimited || lasting.only;
-    yield hidesLayers
-      ? keepHiddenLayers(policy, exported, changes.log.allLayersOf(name, key, nowMs))
-      : exported;
+    const layers = changes.log.allLayersOf(name, override.key, nowMs);
+    yield layers.length === 0 ? override : combineLasting(policy, override, layers, nowMs);
   }
 }
 
-/** For an override that leaves no room for a plan in its entry: a block, `unlimited`, or limits with `only`. */
-function keepHiddenLayers(
+function combineLasting(
   { overrides }: LivePolicy,
-  override: ExportedOverride,
+  inForce: OverrideOptions,
   layers: readonly Change[],
+  nowMs: number,
 ): ExportedOverride {
-  const { key, blocked } = override;
-  const standing = layers.filter(({ after }) => (after as OverrideDefinition).until === undefined);
+  const { key } = inForce;
+  const definitionOf = ({ after }: Change) => after as OverrideDefinition;
+  const standing = layers.filter((layer) => definitionOf(layer).until === undefined);
+  const remark = standing.length < layers.length && { isTemporarilyReplaced: true as const };
+
+  // An entry has one end for all its parts. A temporary one of the file is in no change, so the file must keep it.
   const written = overrides.writtenOf(key)[0]?.options;
-  const below = overrides.unblockedOf(key).at(-1);
+  if (written?.until !== undefined && untilOf(written) > nowMs) {
+    const isReplaced = splitOverride(defineOverride(written)).every((part) =>
+      standing.some((layer) => isSameSort(definitionOf(layer), part)),
+    );
+    if (!isReplaced) return { ...written, ...remark, leftOut: standing };
+  }
 
-  const isBelowLasting =
-    below !== undefined && (below.layer === undefined || below.options.until === undefined);
-  const exportsBelow = blocked && !written?.blocked && isBelowLasting;
-  const exported = exportsBelow ? below.options : override;
-  const leftOut = standing.filter(({ kind, after }) => {
-    if (kind === "billing-day") return false;
-    if (kind === "plan") return exported.plan === undefined;
-    return isBlock(after) !== Boolean(exported.blocked);
-  });
+  const lasting = overrides.standingOf(key);
+  if (lasting !== undefined) return { ...lasting, ...remark };
 
-  // A plan of the file is in no change, so the file must keep it, and the operator's exception stays in the log.
-  const losesWrittenPlan = written?.plan !== undefined && exported.plan === undefined;
-  return losesWrittenPlan ? { ...written, leftOut: standing } : { ...exported, leftOut };
+  const last = overrides.chainOf(key).at(-1)?.options ?? inForce;
+  return last === inForce ? inForce : { ...last, ...remark };
 }
 
 /**
@@ -87,7 +88,10 @@ export function dropStaleLimits(
 
   const limits = kept.length > 0 ? kept : undefined;
   const isEmpty =
-    limits === undefined && override.plan === undefined && override.billingDay === undefined;
+    limits === undefined &&
+    override.plan === undefined &&
+    override.billingDay === undefined &&
+    !override.blocked;
   const exported = isEmpty ? undefined : ({ ...override, limits } as OverrideOptions);
   return { exported, hadStaleLimits: true };
 }

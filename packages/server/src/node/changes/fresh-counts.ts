@@ -3,10 +3,10 @@
 
 import type { Limit, OverrideOptions } from "tidegate";
 import {
-  combineOverrides,
   compileLimits,
+  isPartial,
   keptCounts,
-  withoutBillingDay,
+  overlay,
   writtenLimits,
 } from "tidegate/internal/options";
 import {
@@ -18,19 +18,13 @@ import {
   summarizeLimits,
 } from "tidegate-control";
 
-const US_PER_MS = 1_000;
-
 /** Returns the warning for a new policy, plan or override that is not in force yet, if it needs one. */
-export function warnOfChange(
-  policies: LivePolicies,
-  change: Change,
-  nowMs: number,
-): string | undefined {
+export function warnOfChange(policies: LivePolicies, change: Change): string | undefined {
   const { kind, policy: name, key, after } = change;
   const live = policies.byName.get(name);
   if (live === undefined) return undefined;
 
-  const { definition, compiled } = live;
+  const { definition } = live;
   if (key === undefined) {
     const inFile = policies.inFile(name, undefined) as PolicyDefinition | null;
     return warnOfPolicy(name, definition, policyAfterChange(after, inFile ?? undefined)!);
@@ -39,29 +33,24 @@ export function warnOfChange(
   const requested = overrideSetBy(change);
   if (requested.blocked || requested.unlimited || kind === "billing-day") return undefined;
 
-  // Now the key may match a pattern such as "user:*". The change gives it an override of its own, which inherits
-  // nothing from that pattern.
-  const overrideBefore = compiled.overrides.find(key, nowMs * US_PER_MS)?.options;
-  const overrideAfter = applyToOverride(
-    withoutBillingDay(compiled.overrides.get(key)),
-    kind,
-    requested,
-  );
-
+  const current = policies.findBelowBlocks(name, key);
   const limitsUnder = (override: OverrideOptions | undefined) =>
     writtenLimits(name, definition, { plan: override?.plan }, override);
-  return describeFresh(findFresh(limitsUnder(overrideBefore), limitsUnder(overrideAfter)));
+  return describeFresh(
+    findFresh(limitsUnder(current), limitsUnder(applyToOverride(current, requested))),
+  );
 }
 
-/** An override has two independent parts: a plan, and an exception such as other limits. A change replaces one. */
+/** New limits go on top of the key's override. A new plan goes below the key's own limits, but hides a pattern's. */
 function applyToOverride(
-  own: OverrideOptions | undefined,
-  kind: Change["kind"],
+  current: OverrideOptions | undefined,
   requested: OverrideOptions,
-): OverrideOptions | undefined {
-  const newPlan = kind === "plan" ? requested : undefined;
-  const newException = kind === "plan" ? undefined : requested;
-  return combineOverrides(own, newPlan, newException);
+): OverrideOptions {
+  if (current === undefined) return requested;
+  if (isPartial(requested)) return overlay(requested, current);
+
+  const keepsLimits = requested.limits === undefined && current.key === requested.key;
+  return keepsLimits ? { ...current, ...requested } : requested;
 }
 
 export function warnOfPolicy(

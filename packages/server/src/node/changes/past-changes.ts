@@ -61,6 +61,7 @@ export function showChange(log: ChangeLog, change: Change): ChangeEntry {
     adds,
     ids,
     blocksAll,
+    inherits,
     slot,
     limit,
     previous,

@@ -1,6 +1,6 @@
 // Lists all that a key has: its own layers, and those of each pattern and IP range that matches it.
 
-import { overrideSetBy, untilOf } from "tidegate-control";
+import { defineOverride, overrideSetBy, splitOverride, untilOf } from "tidegate-control";
 import type { OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
@@ -20,7 +20,8 @@ export function listLayers(
     const written = live.overrides
       .writtenOf(match.key)
       .filter(({ options }) => untilOf(options) > nowMs)
-      .map(({ options }) => ({ override: options, change: undefined }));
+      .flatMap(({ options }) => splitOverride(defineOverride(options)))
+      .map((part) => ({ override: { key: match.key, ...part }, change: undefined }));
     return [...changed, ...written];
   });
   if (layers.length === 0) return undefined;

@@ -1,12 +1,13 @@
 // The policies in force, as the admin API shows them.
 
+import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
 import { needsStore, writtenLimits } from "tidegate/internal/options";
 import {
   type Change,
   defineOverride,
   type LivePolicies,
-  type LivePolicy,
+  overrideSetBy,
   summarizeEdits,
   summarizeLimits,
   summarizeOverride,
@@ -52,11 +53,16 @@ export function showOverride(
 ): OverrideEntry {
   const pinsPlan = change?.kind === "override" && change.after !== null && "plan" in change.after;
   const policy = policies.byName.get(name);
+  const definition = defineOverride(override);
+  const layer = change && defineOverride(policy!.adaptOverride(overrideSetBy(change), change));
   return {
     key: override.key,
-    ...defineOverride(override),
+    ...definition,
     summary:
-      summarizeOverride(override, name, policy?.definition) + describeUnused(policy, override),
+      summarizeOverride(override, name, policy?.definition) +
+      describeUnused(policies, name, override),
+    topLayer:
+      layer && !isDeepStrictEqual(layer, definition) ? { key: override.key, ...layer } : undefined,
     pinsPlan: pinsPlan ? true : undefined,
     origin: originOf(change),
     code: showCode(policies, name),
@@ -64,9 +70,11 @@ export function showOverride(
 }
 
 /** A limit with an id such as "/1m" has no name of its own, so it is not added if the policy lacks its counterpart. */
-function describeUnused(policy: LivePolicy | undefined, override: OverrideOptions): string {
-  if (override.limits === undefined) return "";
-  const unused = policy
+function describeUnused(policies: LivePolicies, policy: string, override: OverrideOptions): string {
+  if (override.limits === undefined || policies.findBelowBlocks(policy, override.key)?.only)
+    return "";
+  const unused = policies.byName
+    .get(policy)
     ?.findUnknown(override)
     .find(({ kind, name }) => kind === "limit" && name.includes("/"));
   return unused ? `, but the policy has no limit "${unused.name}" to replace` : "";

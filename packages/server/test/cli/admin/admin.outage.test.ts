@@ -104,7 +104,10 @@ describe("an outage", { skip: withoutRedis }, () => {
       await outputOf("override set api other --unlimited --reason x"),
       /unlimited: true/,
     );
-    assert.match(await outputOf("block api raised --reason x"), /Remove the key's other entry/);
+    assert.match(
+      await outputOf("block api raised --reason x"),
+      /Merge it with the key's other entry/,
+    );
     assert.match(await outputOf("policy set api --no-shadow --reason x"), /edit policies.api in/);
   });
 

@@ -99,7 +99,7 @@ test("when an override ends, that of the file applies again", async (context) =>
 
   const change = await node.override({ key: "a", unlimited: true, for: "300ms" });
 
-  assert.deepEqual(change.before, { blocked: true });
+  assert.match(change.summary, /the key stays blocked by the file/);
   await eventually(async () => assert.equal((await node.check("a")).limitName, "blocked"));
 });
 

@@ -39,7 +39,7 @@ test("override set keeps the billing day, and both commands accept the name that
     {
       key: "a",
       options: "per=month --plan pro",
-      expected: /with 5 per month from day 15 in Asia.Seoul/,
+      expected: /api: 5 per month from day 15 in Asia.Seoul.*plan pro/,
     },
     { key: "b", options: "per=month", expected: /api: 5 per month from day 15 in UTC/ },
     { key: "c", options: "name=api-month,startsOn=", expected: /api: 5 per month in Asia.Tokyo/ },
@@ -135,4 +135,29 @@ test("in a terminal, a fresh limit is saved only after a yes", async (t) => {
     assert.equal(code, isYes ? 0 : 2);
     assert.equal((await changes()).length, isYes ? 1 : 0);
   }
+});
+
+test("override set completes a limit from the pattern that applies, and not from a temporary raise", async (t) => {
+  const { deploy, limits, cli } = await setUp(t);
+  const hourly = tokenBucket({ capacity: 30, refill: "7/h" });
+  await deploy({
+    limits: [burst(10), slidingPer("1d", 2_000)],
+    overrides: [{ key: "a*", only: true, limits: [hourly] }],
+  });
+  const set = async (options: string) => {
+    const { stdout, stderr } = await cli(`override set api ada --reason r --limit ${options}`);
+    return stdout + stderr;
+  };
+
+  await set("token-bucket,capacity=500,refill=500/h --for 1h");
+  const output = await set("token-bucket,capacity=50");
+
+  assert.match(output, /api: burst of 50, refilled at 7\/h/);
+  assert.doesNotMatch(output, /the policy has no|fresh|It replaces/);
+  assert.deepEqual(await limits(), [500]);
+
+  const { stderr } = await cli("override remove api ada --reason r");
+  assert.match(stderr, /several layers:\n.*#2: burst of 500.*\n.*#3: burst of 50,.*\n.*--change/);
+  await cli("override remove api ada --reason r --change 2");
+  assert.deepEqual(await limits(), [50]);
 });

@@ -14,7 +14,8 @@ async function startWithKey(context: TestContext, ...options: [policy?: object])
   return {
     ...node,
     set: (fields: object) => node.override({ key: "a", ...fields }),
-    remove: () => node.call("DELETE", "/policies/api/overrides", { key: "a" }),
+    remove: (fields = {}) =>
+      node.call("DELETE", "/policies/api/overrides", { key: "a", ...fields }),
     unblock: (key = "a") => node.call("POST", "/policies/api/unblock", { key }),
     async expectAfter(ms: number, limit: number) {
       node.timers.advance(ms);
@@ -95,9 +96,13 @@ describe("a temporary change", () => {
     await node.set({ limits: bucket(20) });
     await node.undo(await node.set({ limits: bucket(50), for: "2h" }));
     assert.equal(await node.limitOf("a"), 20);
-    await node.set({ limits: bucket(60), for: "2h" });
+    const { id } = await node.set({ limits: bucket(60), for: "2h" });
 
-    const removal = await node.remove();
+    await assert.rejects(
+      node.remove(),
+      /409 .* several layers:\n.*#4: burst of 60.*\n.*#1: burst of 20/,
+    );
+    const removal = await node.remove({ change: id });
     assert.match(removal.summary, /^removed; the key keeps #1: burst of 20/);
     assert.equal(await node.limitOf("a"), 20);
 
@@ -106,7 +111,7 @@ describe("a temporary change", () => {
   });
 
   for (const fate of ["has ended", "was removed", "was replaced"]) {
-    test(`is already gone for a removal that names it, if it ${fate}`, async (context) => {
+    test(`is already gone for an edit or a removal that names it, if it ${fate}`, async (context) => {
       const node = await startWithKey(context);
       await node.set({ limits: bucket(20) });
       const { id, revision } = await node.set({ limits: bucket(50), for: "1m" });
@@ -118,9 +123,73 @@ describe("a temporary change", () => {
       else await node.set({ limits: bucket(60), for: "1m", revision });
 
       await assert.rejects(remove(id), /404 .* already gone/);
+      await assert.rejects(node.set({ limits: bucket(70), change: id }), /404 .* already gone/);
       assert.equal(await node.limitOf("a"), fate === "was replaced" ? 60 : 20);
     });
   }
+});
+
+describe("an edit that names its layer", () => {
+  test("replaces it without a revision, also with another end", async (context) => {
+    const node = await startWithKey(context);
+    const { revision } = await node.set({ limits: bucket(20) });
+
+    await assert.rejects(node.set({ plan: "pro", change: `${revision}` }), /400 .* another sort/);
+    await node.set({ limits: bucket(30), for: "1m", change: `${revision}` });
+
+    assert.equal(await node.limitOf("a"), 30);
+    await node.expectAfter(61_000, 1);
+  });
+
+  test("needs a confirmation to replace a second one", async (context) => {
+    const node = await startWithKey(context);
+    await node.set({ limits: bucket(20) });
+    const { id, revision } = await node.set({ limits: bucket(50), for: "1m" });
+
+    await assert.rejects(node.set({ limits: bucket(30), change: id }), /409 .* in #1/);
+    await node.set({ limits: bucket(30), change: id, revision });
+
+    const { layers } = await node.explain({ policy: "api", key: "a" });
+    assert.deepEqual([layers?.length, await node.limitOf("a")], [1, 30]);
+  });
+});
+
+describe("a plan together with limits", () => {
+  for (const way of ["set", "batch"]) {
+    const send = (node: Awaited<ReturnType<typeof startWithKey>>, fields: object) =>
+      way === "set" ? node.set(fields) : node.batch({ set: [{ key: "a", ...fields }] });
+
+    test(`stays if the limits are removed: ${way}`, async (context) => {
+      const node = await startWithKey(context);
+      await send(node, { plan: "pro", limits: bucket(20) });
+
+      await node.remove();
+
+      assert.equal(await node.limitOf("a"), 5);
+    });
+
+    test(`does not give the standing plan their end: ${way}`, async (context) => {
+      const node = await startWithKey(context);
+      await send(node, { plan: "pro" });
+
+      const until = new Date(Date.parse(node.timers.timestamp()) + 60_000).toISOString();
+      await send(node, { plan: "pro", limits: bucket(20), until });
+
+      await assert.rejects(node.remove({ plan: true }), /409 .* several layers/);
+      await node.expectAfter(61_000, 5);
+    });
+  }
+
+  test("can be synced again, and ends as a whole", async (context) => {
+    const node = await startWithKey(context);
+    const item = { key: "a", plan: "pro", limits: bucket(20) };
+
+    assert.equal((await node.batch({ set: [item] })).changed, 2);
+    assert.equal((await node.batch({ set: [item] })).changed, 0);
+    await node.batch({ set: [{ ...item, until: "2020-01-01T00:00:00Z" }] });
+
+    assert.equal(await node.limitOf("a"), 1);
+  });
 });
 
 test("explain lists every layer with its source, and a removal can name a covered one", async (context) => {
@@ -159,15 +228,48 @@ describe("two named limits", () => {
     assert.deepEqual(await limitsOfA(node), [50, 60]);
   });
 
-  test("a standing raise under a pattern with only copies no temporary one", async (context) => {
-    const overrides = [{ key: "a*", only: true, limits: [named("x", 10), named("z", 30)] }];
-    const node = await startWithKey(context, { limits, plans: {}, overrides });
-    await node.set({ limits: [named("x", 500)], for: "1h" });
+  test("a raise under a pattern with only copies nothing, so a later plan applies", async (context) => {
+    const plans = { pro: [named("x", 10), named("y", 20)] };
+    const node = await startWithKey(context, { limits, plans });
+    const pattern = { key: "a*", only: true, limits: [named("x", 10), named("z", 30)] };
+    const { revision } = await node.override({ ...pattern, for: "1m" });
 
-    const { after } = await node.set({ limits: [named("z", 60)] });
+    const { after } = await node.set({ limits: [named("x", 50)] });
+    assert.deepEqual(after, { limits: [named("x", 50)] });
 
-    assert.partialDeepStrictEqual(after, { limits: [{ capacity: 10 }, { capacity: 60 }] });
+    await node.override({
+      ...pattern,
+      limits: [named("z", 40)],
+      for: "1m",
+      revision: revision + 1,
+    });
+    assert.deepEqual(await limitsOfA(node), [40, 50]);
+
+    const plan = await node.set({ plan: "pro" });
+    assert.deepEqual(await limitsOfA(node), [50, 20]);
+
+    await node.undo(plan);
+    node.timers.advance(61_000);
+    await eventually(async () => assert.deepEqual(await limitsOfA(node), [50, 2]));
   });
+
+  for (const [name, overrides] of [
+    ["the plan of a pattern", [{ key: "a*", plan: "pro" }]],
+    ["the limits of a pattern", [{ key: "a*", limits: [named("y", 20)] }]],
+    ["its limits in the file", [{ key: "a", limits: [named("y", 20)] }]],
+  ] as const) {
+    test(`a raise leaves a key ${name}, also below a block`, async (context) => {
+      const plans = { pro: [named("x", 10), named("y", 20)] };
+      const node = await startWithKey(context, { limits, plans, overrides });
+
+      await node.set({ limits: [named("x", 50)] });
+      assert.deepEqual(await limitsOfA(node), [50, 20]);
+
+      await node.set({ blocked: true });
+      const { definitions } = await node.explain({ policy: "api", key: "a" });
+      assert.partialDeepStrictEqual(definitions, [{ capacity: 50 }, { capacity: 20 }]);
+    });
+  }
 
   test("a plan that was synced with limits is removed without them", async (context) => {
     const plans = { pro: [named("x", 10), named("y", 20)] };
@@ -181,17 +283,35 @@ describe("two named limits", () => {
   });
 });
 
-test("a batch skips a key that would be a pattern, and syncs the others", async (context) => {
+test("a key of a batch is never a pattern or a range", async (context) => {
   const node = await startWithKey(context);
+  const limitsOf = (...keys: string[]) => Promise.all(keys.map(node.limitOf));
+  const names = ["a*", "*a*", "0.0.0.0/0", "10.0.0.1/8", "::/0", "exact(b)"];
 
-  const set = [...onPlan("pro", ["a*", "b"]), { key: "*", blocked: true }];
-  const { conflicts } = await node.batch({ set });
+  await node.batch({ set: [...onPlan("pro", names), { key: "*", blocked: true }] });
 
-  assert.deepEqual(
-    conflicts.map(({ key }) => key),
-    ["a*", "*"],
-  );
-  assert.deepEqual(await Promise.all(["ada", "b"].map(node.limitOf)), [1, 5]);
+  assert.deepEqual(await limitsOf(...names, "*"), [5, 5, 5, 5, 5, 5, 0]);
+  assert.deepEqual(await limitsOf("ada", "b", "10.0.0.1", "2001:db8::/64"), [1, 1, 1, 1]);
+
+  await node.override({ key: "a*", plan: "team" });
+  await node.batch({ remove: names });
+  assert.deepEqual(await limitsOf("ada", "a*", "::/0"), [9, 9, 1]);
+});
+
+test("the user * and the pattern * are blocked and unblocked apart", async (context) => {
+  const node = await startWithKey(context);
+  const limits = () => Promise.all(["*", "ada", "bob"].map(node.limitOf));
+  await node.override({ key: "exact(*)", blocked: true });
+  await node.override({ key: "exact(bob)", plan: "pro" });
+  await assert.rejects(node.unblock("*"), /409 This key is blocked as "exact\(\*\)"/);
+
+  await node.override({ key: "*", blocked: true });
+  assert.deepEqual(await limits(), [0, 0, 5]);
+
+  await node.unblock("*");
+  assert.deepEqual(await limits(), [0, 1, 5]);
+  await node.unblock("exact(*)");
+  assert.deepEqual(await limits(), [1, 1, 5]);
 });
 
 describe("a block", () => {
@@ -267,7 +387,7 @@ describe("a block", () => {
   });
 });
 
-test("a batch updates its own limits below another author's raise, and replaces all plans", async (context) => {
+test("a batch updates its own limits and plan below another author's temporary ones", async (context) => {
   const node = await startWithKey(context);
   const sync = (set: object[]) => node.batch({ set, author: "billing" });
   await sync([{ key: "a", limits: bucket(20) }, ...onPlan("pro", ["b"])]);
@@ -276,8 +396,27 @@ test("a batch updates its own limits below another author's raise, and replaces 
 
   await sync([{ key: "a", limits: bucket(30) }, ...onPlan("pro", ["b"])]);
 
-  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [50, 5]);
+  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [50, 9]);
   await node.expectAfter(61_000, 30);
+  assert.equal(await node.limitOf("b"), 5);
+});
+
+test("a batch adds no second temporary raise, and replaces another author's only with a revision", async (context) => {
+  const node = await startWithKey(context);
+  const sync = (fields: object, revision?: number) =>
+    node.batch({ set: [{ key: "a", ...fields }], author: "billing", revision });
+  await sync({ limits: bucket(20) });
+  const { revision } = await node.set({ limits: bucket(500), for: "1h" });
+  const until = new Date(Date.parse(node.timers.timestamp()) + 60_000).toISOString();
+
+  assert.partialDeepStrictEqual(await sync({ limits: bucket(50), until }), {
+    changed: 0,
+    conflicts: [{ key: "a" }],
+  });
+  await sync({ limits: bucket(50), until }, revision);
+
+  assert.equal(await node.limitOf("a"), 50);
+  await node.expectAfter(61_000, 20);
 });
 
 describe("an item of a batch with an end", () => {

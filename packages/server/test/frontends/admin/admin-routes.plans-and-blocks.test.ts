@@ -34,10 +34,7 @@ describe("an upgrade during a block", () => {
     );
     const yaml = await node.call<string>("GET", "/policies?format=yaml");
     assert.match(yaml, /# Left out: 1 .*key: a, plan: team/s);
-    assert.match(
-      yaml,
-      /# Left out, so keep change #4: . key: b, blocked.*\n.*- . key: b, plan: pro/,
-    );
+    assert.match(yaml, /key: b, plan: pro, blocked: true/);
   });
 
   test("does not free the old plan for removal while another blocked key has it", async (context) => {
@@ -193,24 +190,84 @@ test("a block that has moved to the file stays when its change is removed", asyn
   assert.equal(await node.limitOf("a"), 0);
 });
 
-for (const exception of [{ blocked: true }, { unlimited: true }]) {
-  test(`a deployed export keeps the file's plan below ${JSON.stringify(exception)}`, async (context) => {
-    const node = await start(context, { overrides: onPlan("pro", ["a"]) });
-    await node.override({ key: "a", ...exception });
+describe("a deployed export", () => {
+  type Node = Awaited<ReturnType<typeof start>>;
+  const exportOf = (node: Node) => node.call<string>("GET", "/policies?format=yaml");
 
-    const yaml = await node.call<string>("GET", "/policies?format=yaml");
-    assert.match(yaml, /# Left out, so keep change #1/);
+  async function deploy({ service }: Node, yaml: string) {
     const { policies } = accepted(
       await inDirectory({ "tidegate.yaml": yaml }, (directory) =>
         loadConfiguration({ environment: {}, directory }),
       ),
     );
-    await node.service.reload({ configuration: await createConfiguration({ policies }) });
+    await service.reload({ configuration: await createConfiguration({ policies }) });
+  }
 
-    await node.call("DELETE", "/policies/api/overrides", { key: "a" });
-    assert.equal(await node.limitOf("a"), 5);
+  for (const exception of [
+    { blocked: true },
+    { unlimited: true },
+    { limits: bucket(3), only: true },
+  ]) {
+    test(`has the file's plan below ${Object.keys(exception).at(-1)}`, async (context) => {
+      const node = await start(context, { overrides: onPlan("pro", ["a"]) });
+      await node.override({ key: "a", ...exception });
+      const limit = await node.limitOf("a");
+
+      const yaml = await exportOf(node);
+      await deploy(node, yaml);
+      assert.doesNotMatch((await node.status()).nodes[0]!.problems.join(), /override/);
+      await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+      assert.equal(await node.limitOf("a"), limit);
+
+      await deploy(node, yaml.replace(/(?<=key: a, plan: pro).*/, " }"));
+      assert.equal(await node.limitOf("a"), 5);
+    });
+  }
+
+  test("gives an empty service every standing layer, and no temporary one", async (context) => {
+    const [node, empty] = [await start(context), await start(context)];
+    await node.override({ key: "a", plan: "pro", limits: bucket(20), billingDay: 15 });
+    await node.override({ key: "a", plan: "team", limits: bucket(50), billingDay: 3, for: "1h" });
+    await node.override({ key: "a", blocked: true });
+
+    const yaml = await exportOf(node);
+    await deploy(empty, yaml);
+
+    const { layers, blocked, plan } = await empty.explain({ policy: "api", key: "a" });
+    assert.deepEqual([blocked, plan], [true, "pro"]);
+    assert.partialDeepStrictEqual(layers, [
+      { blocked: true },
+      { limits: [{ capacity: 20 }] },
+      { plan: "pro" },
+      { billingDay: 15 },
+    ]);
+
+    await deploy(node, yaml);
+    const { summary } = await node.call("POST", "/policies/api/unblock", { key: "a" });
+    assert.match(summary, /the key stays blocked as "a", so delete its blocked: true in the file/);
+    await deploy(empty, yaml.replace(", blocked: true", ""));
+    assert.equal(await empty.limitOf("a"), 20);
   });
-}
+
+  test("has the limits that a raise takes from a pattern", async (context) => {
+    const overrides = [{ key: "a*", only: true, limits: [{ ...bucket(7)[0], name: "x" }] }];
+    const node = await start(context, { overrides });
+    await node.override({ key: "a", limits: [{ ...bucket(20)[0], name: "y" }] });
+
+    assert.match(await exportOf(node), /key: a, .*capacity: 7.*capacity: 20.*only: true/);
+  });
+
+  test("keeps a temporary entry of the file, and names the change beside it", async (context) => {
+    const overrides = [{ key: "a", blocked: true, until: "2099-01-01T00:00:00Z" }];
+    const node = await start(context, { overrides });
+    await node.override({ key: "a", plan: "pro" });
+
+    assert.match(
+      await exportOf(node),
+      /keep change #1: . key: a, plan: pro.*key: a, blocked: true, until/s,
+    );
+  });
+});
 
 test("the export keeps a block of the file, and omits a plan that ends during a block", async (context) => {
   const node = await start(context, { overrides: [{ key: "a", blocked: true }] });

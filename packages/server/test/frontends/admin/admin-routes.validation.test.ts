@@ -34,7 +34,8 @@ const WRONG_OVERRIDES: { fields: object; error: RegExp }[] = [
   { fields: { limits: bucket(-5) }, error: /400 limits\[0\].capacity must be .* got -5/ },
   { fields: { plan: "pro" }, error: /400 plan must be left out: the policy has no plans/ },
   { fields: { unlimited: true, only: true }, error: /400 only must be left out/ },
-  { fields: {}, error: /400 The body must be .* exactly one of/ },
+  { fields: {}, error: /400 The body must be an override with a plan, limits/ },
+  { fields: { unlimited: true, limits: bucket(1) }, error: /400 unlimited must be left out/ },
   { fields: { blocked: true, key: "*a*" }, error: /400 key must be/ },
   { fields: { blocked: true, for: "soon" }, error: /400 for must be/ },
   {

@@ -5,12 +5,13 @@ import { optionError } from "../../options/options.ts";
 import type { FieldName } from "../../options/problem.ts";
 import { isAddressRange, rejectMalformedRange } from "../../options/range-notation.ts";
 import { countedKey, MAX_COUNTED } from "../counted-key.ts";
+import { hasWildcard, isMarkedExact, markExact, unmarkExact } from "../exact-key.ts";
 import { MAX_PATTERN_LENGTH } from "./end-hashes.ts";
 import { WildcardPatterns } from "./wildcard-patterns.ts";
 
 /**
  * Entries by exact key, by IP range, or by a pattern with one `*` for any run of characters, also an empty one. A
- * `*` cannot be escaped; a key that contains one matches patterns like any other key. Characters are UTF-16 code units,
+ * key that contains a `*` matches patterns like any other key. Characters are UTF-16 code units,
  * and case matters, except in addresses.
  */
 export class KeyPatterns<Entry> {
@@ -22,12 +23,12 @@ export class KeyPatterns<Entry> {
   set(pattern: string, entry: Entry | undefined): void {
     if (isAddressRange(pattern)) {
       this.#ranges.set(pattern, entry);
-    } else if (pattern.includes("*")) {
+    } else if (hasWildcard(pattern)) {
       this.#wildcards.set(pattern, entry);
     } else if (entry === undefined) {
-      this.#exact.delete(pattern);
+      this.#exact.delete(unmarkExact(pattern));
     } else {
-      this.#exact.set(pattern, entry);
+      this.#exact.set(unmarkExact(pattern), entry);
     }
   }
 
@@ -58,13 +59,19 @@ export class KeyPatterns<Entry> {
 
 /** Whether an override's key stands for many keys. A single IP address is a range too, but also the key of a client. */
 export function isPattern(key: string): boolean {
-  return key.includes("*") || (key.includes("/") && isAddressRange(key));
+  return hasWildcard(key) || (key.includes("/") && isAddressRange(key));
 }
 
 /** @throws TidegateError INVALID_OPTION naming `field`, if it is not a key, an IP range or a pattern. */
 export function validatePattern(field: FieldName, pattern: unknown): void {
-  if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_PATTERN_LENGTH) {
+  const bare = typeof pattern === "string" ? unmarkExact(pattern) : "";
+  if (typeof pattern !== "string" || bare.length < 1 || bare.length > MAX_PATTERN_LENGTH) {
     throw optionError(field, `a key or pattern of 1 to ${MAX_PATTERN_LENGTH} characters`, pattern);
+  }
+  if (isMarkedExact(pattern)) {
+    // Each key has one spelling, so that it cannot get two overrides.
+    if (markExact(bare) === pattern) return;
+    throw optionError(field, "written without exact(), because it is no pattern", pattern);
   }
   if (pattern.indexOf("*") !== pattern.lastIndexOf("*")) {
     throw optionError(field, 'a key, or a pattern with one "*"', pattern);

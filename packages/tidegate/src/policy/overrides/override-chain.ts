@@ -7,7 +7,7 @@ import { canonicalKey } from "../../options/range-notation.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideEffects, SharedEffect } from "./override-effects.ts";
 import type { OverrideLayer } from "./override-layers.ts";
-import { isDayOnly, readOverride } from "./overrides.ts";
+import { readOverride, withoutBlock } from "./overrides.ts";
 
 /** A checked override. */
 export interface TableEntry {
@@ -16,12 +16,16 @@ export interface TableEntry {
   readonly untilUs: number;
   /** Its plan and limits, compiled. Undefined for a block, for `unlimited`, and for a billing day alone. */
   readonly effect: SharedEffect | undefined;
+  /** Only for a block that is written with a plan or limits: those. */
+  readonly below?: TableEntry | undefined;
   /** The override of the same key that applies after this one has ended. */
   readonly next: TableEntry | undefined;
   /** Whether it comes from the policy's option `overrides`, and was not set at run time. */
   readonly isOption: boolean;
   /** The operator's change that has caused it. Absent for a written override. */
   readonly layer?: OverrideLayer | undefined;
+  /** Whether the key has nothing but an operator's partial limits. Its other limits are those of its next match. */
+  readonly inherits?: boolean;
 }
 
 /**
@@ -52,7 +56,7 @@ export function readPinned(
   override: OverrideOptions,
 ): TableEntry {
   const entry = readEntry(effects, field, override);
-  const pinned = entry.effect?.pin?.(field);
+  const pinned = (entry.below ?? entry).effect?.pin?.(field);
   return pinned?.isChanged
     ? readEntry(effects, field, { ...override, limits: pinned.limits })
     : entry;
@@ -66,9 +70,17 @@ export function readEntry(
 ): TableEntry {
   // This checks all options, and returns the end.
   const untilUs = readOverride(field, options);
-  const hasLimits = !options.blocked && !options.unlimited && !isDayOnly(options);
   const copy = frozenCopy(options);
-  const effect = hasLimits ? effects.getOrCompile(field, copy) : undefined;
+  if (options.blocked) {
+    const rest = withoutBlock(copy);
+    const below = rest && readEntry(effects, field, rest);
+    return { options: copy, untilUs, effect: undefined, next, isOption: false, below };
+  }
+
+  // Under `unlimited`, a plan has no effect, but it must exist.
+  const hasLimits = options.plan !== undefined || options.limits !== undefined;
+  const compiled = hasLimits ? effects.getOrCompile(field, copy) : undefined;
+  const effect = options.unlimited ? undefined : compiled;
   return { options: copy, untilUs, effect, next, isOption: false };
 }
 

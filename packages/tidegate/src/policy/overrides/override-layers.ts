@@ -4,7 +4,8 @@
 //
 // The three are independent. Each comes from the first layer of its sort that has not ended, or else from the written
 // override. So a temporary exception does not remove the plan, and a new plan does not lift a block. Nor do new
-// limits: a written block covers every other exception.
+// limits: a written block covers every other exception. Limits without `only` change just their own numbers, and leave
+// the others to the exception below them.
 
 import { readLimitId, validateLimit } from "../../algorithms/limits.ts";
 import { readInstant } from "../../options/instant.ts";
@@ -17,6 +18,8 @@ export interface OverrideLayer {
   readonly change: unknown;
   /** Whether a block of a bare "*" wins over more specific overrides, as those that version 0.2 has stored do. */
   readonly blocksAll?: boolean | undefined;
+  /** Whether its limits leave the key's others to the written override or a pattern. Those of version 0.2 hide them. */
+  readonly inherits?: boolean | undefined;
 }
 
 /** An override, and the layer that has caused it. That is undefined if the written override applies as it is. */
@@ -64,7 +67,8 @@ function resolve(
 
   const { key, billingDay } = source;
   const override = endingWithFirst({ key, ...outcome?.override, billingDay }, source);
-  return { override, layer: outcome?.layer ?? dayLayer };
+  // A written block must not seem to come from an operator's billing day.
+  return { override, layer: outcome?.layer ?? (override.blocked ? undefined : dayLayer) };
 }
 
 function resolveLimits(
@@ -75,7 +79,7 @@ function resolveLimits(
   const exceptions = layers.filter(({ override }) =>
     written?.blocked ? override.blocked : !isPlanOnly(override),
   );
-  const exception = mergeExceptions(exceptions, fits);
+  const exception = mergeExceptions(exceptions, written, fits);
   const combine = (plan?: OverrideLayer): Outcome | undefined => {
     const override = combineOverrides(written, plan?.override, exception);
     const layer = override === written ? undefined : (exceptions[0] ?? plan);
@@ -91,21 +95,41 @@ function resolveLimits(
 /** Returns the first exception. If it only replaces some limits, it also gets the other limits of those below it. */
 function mergeExceptions(
   [first, ...others]: readonly OverrideLayer[],
+  written: OverrideOptions | undefined,
   fits: FitsPolicy,
 ): OverrideOptions | undefined {
   const upper = first?.override;
-  if (upper?.limits === undefined || upper.only || upper.plan !== undefined) return upper;
-  const lower = mergeExceptions(others, fits);
+  if (upper === undefined || !isPartial(upper)) return upper;
+
+  // combineOverrides() chooses between the written plan and a changed one.
+  const inherited = first?.inherits && written ? withoutPlan(written) : undefined;
+  const lower = mergeExceptions(others, written, fits) ?? inherited;
   if (lower?.limits === undefined) return upper;
 
-  const limits = [...lower.limits, ...upper.limits].flatMap(validateLimit);
-  const byId = new Map(limits.map((limit) => [readLimitId(limit), limit]));
-  const merged = { ...lower, ...upper, limits: [...byId.values()] };
+  const merged = overlay(upper, lower);
   return fits(merged) ? merged : upper;
 }
 
+function withoutPlan({ plan: _, ...rest }: OverrideOptions): OverrideOptions {
+  return rest;
+}
+
+/** Whether an override replaces some limits, and does not say where the others come from. */
+export function isPartial({ limits, only, plan, blocked }: OverrideOptions): boolean {
+  return limits !== undefined && !only && plan === undefined && !blocked;
+}
+
+/** Completes a partial override with the plan, the `only` and the other limits of the one below it. */
+export function overlay(upper: OverrideOptions, lower: OverrideOptions): OverrideOptions {
+  const { plan, only, limits: lowerLimits = [] } = lower;
+  const limits = [...lowerLimits, ...upper.limits!].flatMap(validateLimit);
+  const byId = new Map(limits.map((limit) => [readLimitId(limit), limit]));
+  const merged = { ...upper, ...(plan && { plan }), ...(only && { only }) };
+  return endingWithFirst({ ...merged, limits: [...byId.values()] }, lower);
+}
+
 /** Returns the override in force for a key. */
-export function combineOverrides(
+function combineOverrides(
   written: OverrideOptions | undefined,
   changedPlan: OverrideOptions | undefined,
   changedException: OverrideOptions | undefined,
@@ -123,7 +147,7 @@ export function combineOverrides(
 /** Puts an exception on top of a plan. */
 function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined): OverrideOptions {
   // No limit of a plan remains under a block, under `unlimited`, or under limits that are marked `only`.
-  const replacesAllLimits = exception.limits === undefined || exception.only;
+  const replacesAllLimits = exception.blocked || exception.unlimited || exception.only;
   if (base?.plan === undefined || replacesAllLimits) return exception;
 
   return endingWithFirst({ ...exception, plan: base.plan }, base);
@@ -134,9 +158,10 @@ function endingWithFirst(combined: OverrideOptions, other: OverrideOptions): Ove
   return endOf(other) < endOf(combined) ? { ...combined, until: other.until! } : combined;
 }
 
-/** Whether an override assigns a plan without limits, as a row of an `overridesFile` does. */
-export function isPlanOnly({ plan, limits }: Pick<OverrideOptions, "plan" | "limits">): boolean {
-  return plan !== undefined && limits === undefined;
+/** Whether an override assigns a plan without an exception, as a row of an `overridesFile` does. */
+export function isPlanOnly(override: Omit<OverrideOptions, "key">): boolean {
+  const { plan, limits, blocked, unlimited } = override;
+  return plan !== undefined && limits === undefined && !blocked && !unlimited;
 }
 
 function endOf({ until }: OverrideOptions): number {

@@ -36,17 +36,18 @@ export function readOverride(field: FieldName, override: OverrideOptions): numbe
   if (plan !== undefined) validateName(pathOf(field, "plan"), plan);
   if (billingDay !== undefined) readBillingDay(pathOf(field, "billingDay"), billingDay);
 
-  const changesLimits = plan !== undefined || limits !== undefined;
-  const effects = [changesLimits, unlimited, blocked].filter(Boolean);
-  if (effects.length > 1 || (effects.length === 0 && billingDay === undefined)) {
-    const expected =
-      "an override with exactly one of plan or limits, unlimited: true and blocked: true";
+  const hasEffect = plan !== undefined || limits !== undefined || unlimited || blocked;
+  if (!hasEffect && billingDay === undefined) {
+    const expected = "an override with a plan, limits, unlimited: true or blocked: true";
     throw optionError(field, expected, override);
+  }
+  if (unlimited && limits !== undefined) {
+    throw optionError(pathOf(field, "unlimited"), "left out if there are limits", unlimited);
   }
 
   const only = validateFlag(pathOf(field, "only"), override.only);
-  if (only && (limits === undefined || plan !== undefined)) {
-    throw optionError(pathOf(field, "only"), "left out unless there are limits and no plan", only);
+  if (only && limits === undefined) {
+    throw optionError(pathOf(field, "only"), "left out unless there are limits", only);
   }
 
   validatePattern(pathOf(field, "key"), key);
@@ -68,6 +69,15 @@ export function withoutBillingDay<Override extends Omit<OverrideOptions, "key">>
 
   const { billingDay: _, ...rest } = override;
   return rest as Override;
+}
+
+/** Returns the override that a key has below its block, if any. */
+export function withoutBlock(override: OverrideOptions): OverrideOptions | undefined {
+  if (!override.blocked) return override;
+
+  const { blocked: _, ...rest } = override;
+  const { plan, limits, unlimited, billingDay } = rest;
+  return plan || limits || unlimited || billingDay ? rest : undefined;
 }
 
 /** Returns a string that is equal for overrides with the same plan and limits. */

@@ -44,8 +44,6 @@ test("a dry run and a wrong override change nothing", () => {
     // This range is wrong because it has bits set beyond its prefix.
     const pattern = "10.0.0.1/8";
     assert.throws(() => limiter.setOverride("api", { pattern }, { blocked: true }, { dryRun }));
-    // A user may have chosen this name.
-    assert.throws(() => limiter.setOverride("api", "0.0.0.0/0", { blocked: true }), /IPv4 range/);
   }
 
   assert.partialDeepStrictEqual(check("a"), { allowed: true, limit: 5 });
@@ -141,13 +139,21 @@ test("a later change of the caller's object changes no override", () => {
 });
 
 test("a plain key is never a pattern", () => {
-  const { limiter, check } = setUp();
+  const warnings: string[] = [];
+  const limiter = createLimiter({
+    policies: { api: API },
+    telemetry: { onWarning: ({ code }) => void warnings.push(code) },
+  });
+  const limitOf = (key: string) => limiter.checkNow({ policy: "api", key, cost: 0 })!.limit;
 
-  for (const key of ["*", "a*"]) {
-    assert.throws(() => limiter.setOverride("api", key, { blocked: true }), {
-      code: "INVALID_OPTION",
-      message: /pass \{ pattern \}/,
-    });
-  }
-  assert.equal(check("ada").allowed, true);
+  limiter.setOverride("api", "a*", { plan: "pro" });
+  for (const key of ["*", "0.0.0.0/0", "::/0"]) limiter.setOverride("api", key, { blocked: true });
+  limiter.setPolicy("api", API);
+
+  assert.deepEqual(["a*", "*", "0.0.0.0/0", "::/0"].map(limitOf), [5, 0, 0, 0]);
+  assert.deepEqual(["ada", "10.0.0.1", "2001:db8::/64", "exact(*)"].map(limitOf), [2, 2, 2, 2]);
+  assert.deepEqual(warnings, ["TIDEGATE_EXACT_KEY"]);
+
+  limiter.setOverride("api", "*", undefined);
+  assert.equal(limitOf("*"), 2);
 });

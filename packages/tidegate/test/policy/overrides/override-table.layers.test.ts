@@ -33,3 +33,19 @@ for (const [pattern, source, expected] of [
     assert.deepEqual(matches(), ["org:written", "org:changed", undefined]);
   });
 }
+
+test("a raise keeps the plan of its pattern, unless version 0.2 has stored it", () => {
+  const limits = [{ algorithm: "fixed-window", limit: 1, window: "1m" }] as const;
+  const { overrides } = compileWithoutNode("api", {
+    limits,
+    plans: { pro: limits },
+    overrides: [{ key: "a*", plan: "pro" }],
+  });
+
+  const plans = [true, undefined].map((inherits) => {
+    overrides.setLayers("a", [{ override: { key: "a", limits }, change: {}, inherits }], 0);
+    return overrides.find("a", 0)?.options.plan;
+  });
+
+  assert.deepEqual(plans, ["pro", undefined]);
+});

@@ -202,12 +202,13 @@ test("invalid overrides are rejected by name", () => {
     ["x", "policies.api.overrides"],
     // An override must say what applies, and say only one thing.
     [[{ key: "a" }], "policies.api.overrides[0]"],
-    [[good, { key: "b", limits, blocked: true }], "policies.api.overrides[1]"],
+    [[good, { key: "b", limits, unlimited: true }], "policies.api.overrides[1].unlimited"],
     [[{ key: "a", unlimited: false }], "policies.api.overrides[0]"],
     [[{ key: "a", unlimited: 1 }], "policies.api.overrides[0].unlimited"],
     // Wrong keys and limits.
     [[{ key: "", blocked: true }], "policies.api.overrides[0].key"],
     [[{ key: "a*b*", blocked: true }], "policies.api.overrides[0].key"],
+    [[{ key: "exact(a)", blocked: true }], "policies.api.overrides[0].key"],
     [[good, good], "policies.api.overrides[1].key"],
     [[{ ...good, limits: [] }], "policies.api.overrides[0].limits"],
     // `until` needs a real date with a time and a zone, or Unix milliseconds rather than seconds.

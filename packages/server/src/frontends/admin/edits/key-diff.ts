@@ -10,12 +10,16 @@
 // As in the log of changes, a definition of null means that a layer is empty or is to be removed.
 
 import { isDeepStrictEqual } from "node:util";
-import { isPlanOnly } from "tidegate/internal/options";
+import { isDayOnly, isPlanOnly } from "tidegate/internal/options";
 import {
   type Change,
   findReplacedLayer,
   isBlock,
+  kindOfOverride,
   type OverrideDefinition,
+  onlyMovesEnd,
+  partLike,
+  splitOverride,
   untilOf,
 } from "tidegate-control";
 import type { Authorship } from "../../../node/changes/edits.ts";
@@ -25,21 +29,53 @@ export interface KeyLayers {
   readonly overrides: readonly Change[];
   readonly plans: readonly Change[];
   readonly days: readonly Change[];
-  /** Without its billing day, which is `fileDay`. */
-  readonly fileEntry: OverrideDefinition | null;
-  readonly fileDay: OverrideDefinition | null;
-  /** Where `fileEntry` is written. */
+  readonly inFile: OverrideDefinition | null;
+  /** Where that is written. */
   readonly source: "code" | "file";
 }
 
 export interface KeyDiff {
   readonly writes: readonly LayerWrite[];
   /** Why the key keeps its override against the request, such as "is from the code". */
-  readonly conflict?: string;
+  readonly conflict?: string | undefined;
 }
 
 interface LayerWrite extends Pick<Change, "kind" | "slot"> {
   readonly value: OverrideDefinition | null;
+}
+
+type Author = Authorship & { readonly revision: number | undefined };
+
+/** What the rules need to know besides one part of an item. */
+interface Context {
+  readonly layers: KeyLayers;
+  readonly by: Author;
+  readonly hasEnded: boolean;
+  /** See onlyMovesEnd(). */
+  readonly movesEnd: boolean;
+}
+
+/** Gives a key each part of an item: its block, its limits, its plan and its billing day. */
+export function diffOverride(
+  item: OverrideDefinition,
+  layers: KeyLayers,
+  by: Author,
+  nowMs: number,
+): KeyDiff {
+  const parts = splitOverride(item);
+  const hasEnded = untilOf(item) <= nowMs;
+  const movesEnd = onlyMovesEnd([...layers.overrides, ...layers.plans], parts);
+  const context = { layers, by, hasEnded, movesEnd };
+
+  const diffs = parts.map((part): KeyDiff => {
+    if (isDayOnly(part)) {
+      return { writes: hasEnded ? layers.days.map(remove) : assign(part, layers.days, context) };
+    }
+    if (!isPlanOnly(part)) return diffLimitsOrBlock(part, context);
+    return isPlanOnly(item) ? diffPlan(part, context) : diffPlanWithLimits(part, context);
+  });
+  const conflict = diffs.find((diff) => diff.conflict !== undefined)?.conflict;
+  return { writes: diffs.flatMap(({ writes }) => writes), conflict };
 }
 
 /**
@@ -47,31 +83,26 @@ interface LayerWrite extends Pick<Change, "kind" | "slot"> {
  * author, or of the file, only if the request has a revision. A block touches only another block. A value that has
  * ended removes these layers instead.
  */
-export function diffLimitsOrBlock(
+function diffLimitsOrBlock(
   value: OverrideDefinition,
-  { overrides, fileEntry, source }: KeyLayers,
-  by: Authorship & { readonly revision: number | undefined },
-  nowMs: number,
+  { layers: { overrides, inFile, source }, by, hasEnded, movesEnd }: Context,
 ): KeyDiff {
-  const hasEnded = untilOf(value) <= nowMs;
   const rivals = overrides.filter(({ after }) => isBlock(after) === isBlock(value));
-  const current = rivals.length > 0 ? rivals.map(({ after }) => after) : [fileEntry];
+  const written = partLike(inFile, value);
+  const current = rivals.length > 0 ? rivals.map(({ after }) => after) : [written];
   const isSet = current.some((definition) => isDeepStrictEqual(definition, value));
   if (hasEnded ? rivals.length === 0 : isSet) return { writes: [] };
 
   const own = rivals.filter((layer) => isReplaceableBy(layer, by));
+  const replaced = hasEnded ? undefined : findReplacedLayer(rivals, value, movesEnd);
   if (by.revision === undefined) {
-    const [first] = rivals;
-    const isFileProtected =
-      fileEntry !== null && !isPlanOnly(fileEntry) && isBlock(value) === isBlock(fileEntry);
-    if (first === undefined && isFileProtected) return needsReview(describeSource(source));
-    if (first !== undefined && own.length === 0) return needsReview(describeChange(first));
+    const affected = own.length === 0 ? rivals[0] : replaced;
+    if (affected !== undefined && !own.includes(affected))
+      return needsReview(describeChange(affected));
+    if (rivals.length === 0 && written !== null) return needsReview(describeSource(source));
   }
+  if (hasEnded) return { writes: (own.length > 0 ? own : rivals).map(remove) };
 
-  const replaceable = own.length > 0 ? own : rivals;
-  if (hasEnded) return { writes: replaceable.map(remove) };
-
-  const replaced = findReplacedLayer(replaceable, value);
   const outlasted = own.filter((layer) => layer !== replaced && !outlasts(layer, value));
   const write = { kind: "override", slot: chooseSlot(overrides, value, replaced), value } as const;
   return { writes: [...outlasted.map(remove), write] };
@@ -89,52 +120,67 @@ function remove({ kind, slot }: Change): LayerWrite {
   return { kind, slot, value: null };
 }
 
-/**
- * Gives the key this plan. It replaces other plans and the author's own limits, unless they last longer. A block, and
- * the limits that remain, stay on top of it.
- */
-export function diffPlan(value: OverrideDefinition, layers: KeyLayers, by: Authorship): KeyDiff {
-  const { plans, fileEntry } = layers;
-  const same = plans.find(({ after }) => isDeepStrictEqual(after, value));
-  const replaced = same ?? findReplacedLayer(plans, value);
-  const writes = [...findOwnLimits(layers, by), ...plans]
-    .filter((layer) => layer !== replaced && !outlasts(layer, value))
-    .map(remove);
+/** A plan alone also ends the author's own limits, unless they last longer. If it has ended, it counts as a removal. */
+function diffPlan(value: OverrideDefinition, context: Context): KeyDiff {
+  const { layers, by, hasEnded } = context;
+  if (hasEnded) return diffRemoval(layers, by, partLike(layers.inFile, value));
 
-  const isSet = plans.length > 0 ? same !== undefined : isDeepStrictEqual(fileEntry, value);
-  if (!isSet) writes.push({ kind: "plan", slot: chooseSlot(plans, value, replaced), value });
-  return { writes };
+  const outlasted = findOwnLimits(layers, by).filter((layer) => !outlasts(layer, value));
+  return { writes: [...outlasted.map(remove), ...assign(value, layers.plans, context)] };
 }
 
-/** Gives the key this billing day, in place of others that do not last longer. A day that has ended removes them. */
-export function diffBillingDay(
+/** An item that has ended takes this plan away only with its limits. Otherwise it may have covered a standing plan. */
+function diffPlanWithLimits(value: OverrideDefinition, context: Context): KeyDiff {
+  const { layers, by, hasEnded } = context;
+  if (!hasEnded) return { writes: assign(value, layers.plans, context) };
+
+  const hasOwnLimits = findOwnLimits(layers, by).length > 0;
+  const same = layers.plans.filter(
+    ({ after }) => (after as OverrideDefinition).plan === value.plan,
+  );
+  return { writes: hasOwnLimits ? same.map(remove) : [] };
+}
+
+/**
+ * Gives the key a plan or a billing day, in place of that with the same role. A standing one also ends the author's
+ * own temporary one, but not a trial that somebody else has given.
+ */
+function assign(
   value: OverrideDefinition,
-  { days, fileDay }: KeyLayers,
-  nowMs: number,
-): KeyDiff {
-  if (untilOf(value) <= nowMs) return { writes: days.map(remove) };
+  rivals: readonly Change[],
+  { layers, by, movesEnd }: Context,
+): LayerWrite[] {
+  const same = rivals.find(({ after }) => isDeepStrictEqual(after, value));
+  const replaced = same ?? findReplacedLayer(rivals, value, movesEnd);
+  const writes = rivals
+    .filter((layer) => layer !== replaced && isReplaceableBy(layer, by) && !outlasts(layer, value))
+    .map(remove);
 
-  const same = days.find(({ after }) => isDeepStrictEqual(after, value));
-  const replaced = same ?? findReplacedLayer(days, value);
-  const writes = days.filter((layer) => layer !== replaced && !outlasts(layer, value)).map(remove);
-
-  const isSet = days.length > 0 ? same !== undefined : isDeepStrictEqual(fileDay, value);
-  if (!isSet) writes.push({ kind: "billing-day", slot: chooseSlot(days, value, replaced), value });
-  return { writes };
+  const isWritten = rivals.length === 0 && isDeepStrictEqual(partLike(layers.inFile, value), value);
+  if (same !== undefined || isWritten) return writes;
+  const slot = chooseSlot(rivals, value, replaced);
+  return [...writes, { kind: kindOfOverride(value), slot, value }];
 }
 
 /** Removes all that a billing system has given the key, including its billing days. */
 export function diffKeyRemoval(layers: KeyLayers, by: Authorship): KeyDiff {
-  const diff = diffRemoval({ ...layers, fileEntry: layers.fileEntry ?? layers.fileDay }, by);
+  const diff = diffRemoval(layers, by, layers.inFile);
   return { ...diff, writes: [...diff.writes, ...layers.days.map(remove)] };
 }
 
-/** Removes the key's plans, and the limits that this author gave it. */
-export function diffRemoval(layers: KeyLayers, by: Authorship): KeyDiff {
-  const { fileEntry, plans, source } = layers;
+/**
+ * Removes the key's plans, and the limits that this author gave it.
+ * @param written the part of the file's entry that the author wants removed too.
+ */
+function diffRemoval(
+  layers: KeyLayers,
+  by: Authorship,
+  written: OverrideDefinition | null,
+): KeyDiff {
+  const { plans, source } = layers;
   const writes = [...findOwnLimits(layers, by), ...plans].map(remove);
 
-  if (fileEntry === null) return { writes };
+  if (written === null) return { writes };
   return { writes, conflict: `${describeSource(source)}, and stays until you edit the ${source}` };
 }
 

@@ -5,6 +5,7 @@ import {
   describeProblem,
   type FieldPath,
   formatPath,
+  isPartial,
   requestError,
 } from "tidegate/internal/options";
 import { toIso, toMs } from "tidegate-control/base";
@@ -37,11 +38,15 @@ export function readBody<S extends Schema>(
   throw new ProblemError("invalid-request", lines.join("\n"), field);
 }
 
-/** Turns `for` into `until`, and validates the override against the limits and plans of its policy. */
+/**
+ * Turns `for` into `until`, and validates the override against the limits and plans of its policy.
+ * @param hasOnly whether the key has limits with `only`. New limits then need not match those of the policy.
+ */
 export function readOverride(
   { limits, plans }: PolicyOptions,
   { for: durationMs, ...fields }: OverrideOptions & { readonly for?: number },
   nowMs: number,
+  hasOnly: boolean,
 ): OverrideOptions {
   if (durationMs !== undefined && fields.until !== undefined) {
     throw requestError("until", 'left out when "for" is set', fields.until);
@@ -50,7 +55,8 @@ export function readOverride(
     durationMs === undefined ? fields : { ...fields, until: toIso(nowMs + durationMs) };
 
   // The paths of the problems begin with ["overrides", 0], which the request does not have.
-  readBody(policy, { limits, plans, overrides: [override] }, (path) => path.slice(2));
+  const checked = hasOnly && isPartial(override) ? { ...override, only: true } : override;
+  readBody(policy, { limits, plans, overrides: [checked] }, (path) => path.slice(2));
 
   if (override.until !== undefined && toMs(override.until) <= nowMs) {
     throw requestError("until", "in the future", override.until);

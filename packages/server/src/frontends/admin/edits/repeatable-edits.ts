@@ -6,7 +6,7 @@
 
 import type { Change, ChangeLog, ChangeTarget, LivePolicies } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
-import { nothingToRemove } from "../../../node/changes/change-errors.ts";
+import { nothingToRemove, severalLayers } from "../../../node/changes/change-errors.ts";
 import { showChangeInWords } from "../../../node/changes/change-states.ts";
 import { toChanges } from "../../../node/changes/edits.ts";
 import type { RecentBatch } from "../../../node/changes/recent-batches.ts";
@@ -44,29 +44,35 @@ export async function recordBatch(call: EditCall, batch: Batch): Promise<BatchRe
 }
 
 /**
- * Removes the change of a policy, or the first layer of a key, so that the next layer or the configuration file applies
- * again. If there is none, the call fails, but the removal is still remembered: this node may only lack that change.
- * @param isMeant restricts the layers that may be removed.
+ * Removes the change of a policy, or a key's only layer of a kind, so that the configuration file applies again. If
+ * there is none, the call fails, but the removal is still remembered: this node may only lack that change.
+ * @param isMeant selects the layers to remove. With it, there may be several.
  */
 export async function recordRemoval(
   call: EditCall,
   target: ChangeTarget,
-  isMeant = (_layer: Change) => true,
+  isMeant?: (layer: Change) => boolean,
 ): Promise<ChangeEntry> {
   const edit = { ...target, value: null, ...call.by };
-  // A repeat must not go on to the next layer, so it keeps to the slot of the first removal.
-  let slot: Change["slot"];
+  const mayRemove = (layer: Change | undefined) => layer && (isMeant?.(layer) ?? true);
+  // A repeat must not go on to another layer, so it keeps to the slots of the first removal.
+  let slots: Change["slot"][] = [];
   const request: RepeatableRequest = {
     bytes: JSON.stringify(edit).length + OBJECT_BYTES,
     *buildEdits(log, nowMs) {
       // Pause once, as a batch does before each key, so that checks can run.
       yield;
-      const layer = log.inForce({ ...target, slot }, nowMs);
-      return layer !== undefined && isMeant(layer) ? [{ ...edit, slot }] : [];
+      return slots
+        .filter((slot) => mayRemove(log.inForce({ ...target, slot }, nowMs)))
+        .map((slot) => ({ ...edit, slot }));
     },
   };
   const { stored } = await storeAndRemember(call, request, function* (log) {
-    slot = log.layersOf(target, sharedNowMs(call)).find(isMeant)?.slot;
+    const layers = log.layersOf(target, sharedNowMs(call)).filter(mayRemove);
+    if (layers.length > 1 && isMeant === undefined) {
+      throw severalLayers(call.node.control.policies, layers);
+    }
+    slots = layers.length > 0 ? layers.map(({ slot }) => slot) : [undefined];
     return { edits: yield* request.buildEdits(log, sharedNowMs(call)), conflicts: [] };
   });
 
