@@ -153,6 +153,12 @@ policies:
       - { name: month, algorithm: calendar-window, limit: 1000, per: month }
   sliding:
     limits: [{ algorithm: sliding-window, limit: 1000, window: 30d }]
+  daily-window:
+    limits: [{ algorithm: sliding-window, limit: 4, window: 1d }]
+  daily-log:
+    limits: [{ algorithm: sliding-log, limit: 4, window: 1d }]
+  brief-window:
+    limits: [{ algorithm: sliding-window, limit: 1, window: 200ms }]
   metered:
     limits: [{ name: month, algorithm: calendar-window, limit: 2, per: month, soft: true }]
   split:
@@ -1005,6 +1011,19 @@ cases:
     # The first reading already has them.
     - usage: { requests: [{ policy: billed }, { policy: sliding }, { policy: metered }] }
       expect: { 0.limits.0.used: 1000, 0.limits.1.used: 1000, 1.limits.0.used: 1000, 2.limits.0.used: 4 }
+
+  in an outage, each unit of a sliding limit counts for the whole window:
+    - open: { url: [counted] }
+    - { check: { policy: api }, expect: { allowed: true } }
+    - service: refuse
+    - { check: { policy: daily-window }, times: 4, expect: { allowed: true, source: fallback } }
+    - { check: { policy: daily-window }, expect: { allowed: false, retryAfterMs: '/^86\d{6}$/' } }
+    - { refund: { policy: daily-window }, expect: {} }
+    - { check: { policy: daily-window }, expect: { allowed: true, remaining: 0 } }
+    - { check: { policy: daily-log, cost: 4 }, expect: { allowed: true, source: fallback } }
+    - { check: { policy: daily-log }, expect: { allowed: false, retryAfterMs: '/^86\d{6}$/' } }
+    - { check: { policy: brief-window }, expect: { allowed: true, source: fallback } }
+    - { check: { policy: brief-window }, eventually: true, expect: { allowed: true, source: fallback } }
 
   an answer carries every limit of its key:
     - open: { url: [counted] }

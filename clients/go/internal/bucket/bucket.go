@@ -20,6 +20,7 @@ type Bucket struct {
 	windowMs       float64
 	isFixedWindow  bool
 	periodEndsAt   time.Time // if the service has shown it. All units return then, and none before
+	spans          *spans    // only for a sliding limit. They lack the changes of Used since the last refill
 }
 
 // A Kind says how the Store keeps a bucket. That depends on how full it was when the key arrived.
@@ -39,6 +40,12 @@ func (b *Bucket) Refill(l limit.Spec, unitsPerWindow float64) {
 	b.isFixedWindow = l.IsFixedWindow()
 
 	now := time.Now()
+	if l.IsSliding() {
+		b.slide(now)
+		return
+	}
+	b.spans = nil
+
 	if now.Before(b.periodEndsAt) {
 		return
 	}
@@ -59,6 +66,17 @@ func (b *Bucket) Refill(l limit.Spec, unitsPerWindow float64) {
 	}
 }
 
+// slide dates the units that were taken since the last refill, and drops those that are a window old.
+func (b *Bucket) slide(now time.Time) {
+	if b.spans == nil {
+		b.spans = &spans{}
+	}
+	window := millis.Duration(b.windowMs)
+	b.spans.setTotal(b.Used, b.refilledUntil.Add(window), window)
+	b.spans.dropReturned(now)
+	b.Used, b.refilledUntil, b.periodEndsAt = b.spans.total, now, time.Time{}
+}
+
 // currentWindowStart returns the start of the fixed window that contains now. Its units have returned all at once then.
 func (b *Bucket) currentWindowStart(l limit.Spec, now time.Time, windowsPassed float64) time.Time {
 	switch {
@@ -77,6 +95,13 @@ func (b *Bucket) currentWindowStart(l limit.Spec, now time.Time, windowsPassed f
 func (b *Bucket) RefilledAt(units float64) time.Time {
 	if !b.periodEndsAt.IsZero() {
 		return b.periodEndsAt
+	}
+
+	if b.spans != nil && units > 0 {
+		if at, isDated := b.spans.returnedAt(units); isDated {
+			return at
+		}
+		return b.refilledUntil.Add(millis.Duration(b.windowMs))
 	}
 
 	windows := units / b.unitsPerWindow

@@ -32,6 +32,17 @@ func (b *Bucket) ContinueFrom(c *Count, used float64, l limit.Spec) {
 	}
 	c.isApplied = true
 
+	if l.IsSliding() {
+		// The answer shows only when the last of its units return.
+		var answered spans
+		answered.spread(used, c.AnsweredAt, c.ResetsAt)
+		answered.dropReturned(b.refilledUntil)
+		if !c.IsBehind || answered.total > b.Used {
+			b.spans, b.Used = &answered, answered.total
+		}
+		return
+	}
+
 	switch {
 	case !l.HasPeriods():
 		used -= millis.Of(time.Since(c.AnsweredAt)) / b.windowMs * b.unitsPerWindow

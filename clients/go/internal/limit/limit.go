@@ -20,6 +20,11 @@ func (s Spec) HasPermits() bool { return s.Algorithm == "concurrency" }
 // IsFixedWindow reports whether units return at the end of a window, instead of evenly.
 func (s Spec) IsFixedWindow() bool { return s.Algorithm == "fixed-window" }
 
+// IsSliding reports whether each unit returns one window after it was taken.
+func (s Spec) IsSliding() bool {
+	return s.Algorithm == "sliding-window" || s.Algorithm == "sliding-log"
+}
+
 // HasPeriods reports whether the service returns all units at the end of a period.
 func (s Spec) HasPeriods() bool { return s.IsFixedWindow() || s.Algorithm == "calendar-window" }
 

@@ -1,4 +1,4 @@
-"""The token buckets of the fallback, in bounded memory."""
+"""The counts of the fallback, in bounded memory."""
 
 import math
 import time
@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from .._catalog import Limit
+from .spans import Spans
 
 MAX_BUCKETS = 262_144
 SHARED_SLOTS = 65_536
@@ -45,10 +46,21 @@ class Bucket:
     """Whether units return at the end of a window, instead of evenly."""
     period_ends_at: float | None = None
     """The end of the period, if the service has shown it. All units return then, and none before."""
+    spans: Spans | None = None
+    """Only for a sliding limit. They lack the changes of `used` since the last refill."""
 
     def continue_from(self, count: Count, used: float, limit: Limit) -> None:
         """Adopt the service's last answer, of which `used` is this process's part. Call refill() first."""
         now = time.monotonic()
+        count.is_applied = True
+        if self.spans is not None:
+            # The answer shows only when the last of its units return.
+            answered = Spans.spread(used, count.answered_at, count.resets_at)
+            answered.drop_returned(now)
+            if not count.is_behind or answered.total > self.used:
+                self.spans, self.used = answered, answered.total
+            return
+
         if limit["algorithm"] not in ("fixed-window", "calendar-window"):
             used -= (now - count.answered_at) / self.window * self.units_per_window
         elif now < count.resets_at:
@@ -57,7 +69,6 @@ class Bucket:
             used = 0
 
         self.used = max(used, self.used if count.is_behind else 0)
-        count.is_applied = True
 
     def refill(self, limit: Limit, units_per_window: float) -> None:
         """Adopt the current settings of the limit, and return the units that have become due."""
@@ -65,6 +76,11 @@ class Bucket:
         self.units_per_window = units_per_window
         self.window = limit["windowMs"] / 1000
         self.is_fixed_window = limit["algorithm"] == "fixed-window"
+
+        if limit["algorithm"] in ("sliding-window", "sliding-log"):
+            self._slide(now)
+            return
+        self.spans = None
 
         if self.period_ends_at is not None:
             if now < self.period_ends_at:
@@ -81,10 +97,20 @@ class Bucket:
             is_aligned = limit.get("start") != "first-request"
             self.updated_at = now - time.time() % self.window if is_aligned else now
 
+    def _slide(self, now: float) -> None:
+        """Date the units that were taken since the last refill, and drop those that are a window old."""
+        self.spans = self.spans or Spans()
+        self.spans.set_total(self.used, self.updated_at + self.window, self.window)
+        self.spans.drop_returned(now)
+        self.used, self.updated_at, self.period_ends_at = self.spans.total, now, None
+
     def refilled_at(self, units: float) -> float:
         """Return the time by which so many units will have returned."""
         if self.period_ends_at is not None:
             return self.period_ends_at
+
+        if self.spans is not None and units > 0:
+            return self.spans.returned_at(units) or self.updated_at + self.window
 
         windows = units / self.units_per_window
         if self.is_fixed_window:
