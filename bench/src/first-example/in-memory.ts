@@ -68,7 +68,7 @@ function answerChecks(sections: readonly Section[]): Answer {
     text:
       "Compared with rate-limiter-flexible, `check` is:\n\n" +
       `| over | sliding window | token bucket |\n|---|---|---|\n${rows.join("\n")}\n\n` +
-      "A busy sliding window has up to 21 spans, while the peer's fixed window is one counter.",
+      "A busy sliding window has about 21 spans, while the peer's fixed window is one counter.",
     name: "memory",
     chart: {
       title: "Time of a check in memory",

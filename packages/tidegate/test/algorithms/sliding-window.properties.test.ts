@@ -140,6 +140,15 @@ test("sliding window: large requests add at most 20 spans", () => {
   assert.ok(maxSpans > 35 && maxSpans <= 21 + 20, `${maxSpans} spans`);
 });
 
+test("sliding window: large estimates that are settled at a small cost leave at most 61 spans", () => {
+  const key = createOpenKey(slidingWindow({ limit: 100_000, window: "1m" }));
+  for (let now = START_US; now < START_US + 130_000_000; now += 20_000) {
+    assert.ok(key.take(now, 5_000));
+    key.give(now + 10_000, 4_990, now);
+    assert.ok((key.log?.size ?? 1) <= 61);
+  }
+});
+
 for (const [limit, costs] of [
   [60, [10, 1, 1, 1, 1, 1]],
   [120, [10, 1, 1, 1, 1, 1]],
