@@ -49,3 +49,16 @@ test("a raise keeps the plan of its pattern, unless version 0.2 has stored it", 
 
   assert.deepEqual(plans, ["pro", undefined]);
 });
+
+test("a raise below a block is found if the two spell their address differently", () => {
+  const limits = [{ algorithm: "fixed-window", limit: 1, window: "1m" }] as const;
+  const { overrides } = compileWithoutNode("api", { limits });
+  const layers = [
+    { override: { key: "10.0.0.1/32", blocked: true }, change: {} },
+    { override: { key: "10.0.0.1", limits }, change: {}, inherits: true },
+  ];
+
+  overrides.setLayers("10.0.0.1", layers, 0);
+
+  assert.deepEqual(overrides.findBelowBlocks("10.0.0.1", 0)?.options.limits, limits);
+});
