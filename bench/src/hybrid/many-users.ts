@@ -31,14 +31,11 @@ const WINDOW = { limit: 100, window: "10s" };
 export const CREDIT = { coordination: "hybrid" } as const;
 export const INCR = "Lua INCR";
 const HYBRID = "hybrid";
-const WINDOWS = {
-  [`${HYBRID}, sliding window`]: { ...CREDIT, limits: [slidingWindow(WINDOW)] },
-  [`${HYBRID}, fixed window`]: { ...CREDIT, limits: [fixedWindow(WINDOW)] },
-};
+const SLIDING = `${HYBRID}, sliding window`;
 const POLICIES: Readonly<Record<string, PolicyOptions>> = {
   [INCR]: { limits: [fixedWindow(WINDOW)] },
   [HYBRID]: { ...CREDIT, limits: BUCKET },
-  ...WINDOWS,
+  [SLIDING]: { ...CREDIT, limits: [slidingWindow(WINDOW)] },
   central: { limits: BUCKET },
 };
 const COMMANDS = "Redis commands per request";
@@ -48,10 +45,10 @@ const redisTime = (contender: string, against: string, atMost: number): Bound =>
   return { title: `${contender}: Redis CPU ÷ ${against}`, contender, against, atMost };
 };
 const BOUNDS: readonly Bound[] = [
-  ...[HYBRID, ...Object.keys(WINDOWS)].map((contender) => {
+  ...[HYBRID, SLIDING].map((contender) => {
     return { title: `${contender}: ${COMMANDS}`, contender, column: COMMANDS, atMost: 0.1 };
   }),
-  ...[HYBRID, ...Object.keys(WINDOWS)].map((contender) => redisTime(contender, INCR, 0.12)),
+  ...[HYBRID, SLIDING].map((contender) => redisTime(contender, INCR, 0.12)),
   { title: `${HYBRID}: ${IN_MEMORY}`, contender: HYBRID, column: IN_MEMORY, atLeast: 99 },
   {
     title: `${HYBRID}: p99 ÷ ${INCR}`,

@@ -1,5 +1,6 @@
 // The child's side of a contender: measures when the parent asks for it.
 
+import { flushCompileCache } from "node:module";
 import { inspect } from "node:util";
 import type { Answer } from "./contender.ts";
 import { IS_TRIAL } from "./trial.ts";
@@ -23,6 +24,8 @@ export function answerMeasurements(
       (error: unknown) => send({ kind: "failed", message: inspect(error) }),
     );
   });
+  // Node would only save the cache at an exit, but this process is killed.
+  flushCompileCache();
   send({ kind: "ready" });
 }
 

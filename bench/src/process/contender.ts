@@ -2,10 +2,14 @@
 // requests one measurement at a time, so they never run at once.
 
 import { type ChildProcess, fork } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import { TRIAL_VARIABLE } from "./trial.ts";
 
 /** Two processes of the same code differ by up to a tenth, in heap layout and compilation. So start each this often. */
 export const STARTS = 3;
+
+/** A run starts hundreds of processes, which load the same sources. */
+const COMPILE_CACHE = fileURLToPath(new URL("../../../node_modules/.cache/bench", import.meta.url));
 
 /** A process that measures on request. */
 export interface Contender {
@@ -29,7 +33,7 @@ export async function startContender(
   env = process.env,
 ): Promise<Contender> {
   const child = fork(file, [...args], {
-    env,
+    env: { ...env, NODE_COMPILE_CACHE: COMPILE_CACHE },
     execArgv: ["--conditions=@tidegate/source", "--expose-gc"],
   });
   await answerOf(child, "ready");

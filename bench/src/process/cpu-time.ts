@@ -1,6 +1,7 @@
 // Reads the processor time of another process, on Linux.
 
 import { readdirSync, readFileSync } from "node:fs";
+import { cpus } from "node:os";
 
 const TICK_MS = 10;
 /** Positions of a user time in /proc/PID/stat, counted from the field after the name. The system time follows it. */
@@ -19,6 +20,14 @@ export function cpuMsOf(pid: number): number {
 /** Returns the processor time of this process's children that have ended. */
 export function endedChildrenCpuMs(): number {
   return readStatMs(process.pid, ENDED_CHILDREN_TIMES);
+}
+
+/** Returns a function that reads for how many percent of the time since this call the machine's cores were idle. */
+export function startIdleMeter(): () => number {
+  const readIdleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0) / cpus().length;
+  const beforeMs = readIdleMs();
+  const startMs = performance.now();
+  return () => (100 * (readIdleMs() - beforeMs)) / (performance.now() - startMs);
 }
 
 function readStatMs(pid: number, userField: number): number {

@@ -6,6 +6,7 @@ import { startTidegate } from "tidegate-test-support/tidegate-process";
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { CHECK_LIMIT_PATH } from "../grpc/messages.ts";
 import { startContender } from "../process/contender.ts";
+import { startIdleMeter } from "../process/cpu-time.ts";
 import { barsOf, count, showCost, shown } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
@@ -65,7 +66,8 @@ async function sendersSection(service: Service, { quick }: Effort): Promise<Sect
       `Each sender makes ${count(size.rounds * size.calls)} calls for 1,000 keys over one connection, with up to ` +
       "50 in flight. No call failed, and none was allowed without a count.\n\nThe service, Redis and the sender " +
       "share the machine's cores, so a latency includes the sender's own work and its wait for a core. ghz is a " +
-      "whole gRPC client. The light sender writes ready-made frames once a millisecond.",
+      "whole gRPC client. The light sender writes ready-made frames once a millisecond. If the cores are " +
+      "hardly idle, the figures show the queue for them, and not the service.",
     valuesTitle: "mean latency, median [min – max]",
     measurements: await measureSteady(subjects, size),
     bounds: [LIGHT, GHZ].map((contender) => {
@@ -110,8 +112,9 @@ async function measureSteady(
   cleanUps.defer(senders.stop);
   const send = async ({ target, ...call }: Subject, calls: number) => {
     const load: Load = { ...call, calls, perSecond: PER_SECOND };
+    const readIdlePercent = startIdleMeter();
     const { result, cpuUs } = await observe(target, calls, () => senders.measure({ load }));
-    return { ...(result as Timing), cpuUs };
+    return { ...(result as Timing), cpuUs, idlePercent: readIdlePercent() };
   };
 
   for (const subject of subjects) {
@@ -127,7 +130,7 @@ async function measureSteady(
   return rows.map(({ subject, results }) => summarize(subject.target.name, results));
 }
 
-type Result = Timing & { readonly cpuUs: number };
+type Result = Timing & { readonly cpuUs: number; readonly idlePercent: number };
 
 function summarize(contender: string, results: readonly Result[]): Measurement {
   const all = (field: keyof Result) => results.map((result) => result[field]);
@@ -136,6 +139,7 @@ function summarize(contender: string, results: readonly Result[]): Measurement {
     { title: P99, unit: "ms", value: median(all("p99Ms")) },
     { title: CPU, unit: "µs", value: median(all("cpuUs")) },
     { title: "sender CPU per request", unit: "µs", value: median(all("senderUs")) },
+    { title: "cores idle", unit: "%", value: median(all("idlePercent")) },
     { title: "rate reached", unit: "per second", value: median(all("perSecond")) },
   ];
   return { contender, unit: "ms", values: all("meanMs"), columns };
