@@ -45,6 +45,6 @@ export function formatTime(iso: string) {
   });
 }
 
-/** Converts the ISO times in a sentence of the API to the browser's time zone. */
+/** Converts the ISO times in a sentence of the API to the browser's time zone. One in quotes is a value to copy. */
 export const withLocalTimes = (sentence: string) =>
-  sentence.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, formatTime);
+  sentence.replace(/(?<!")\d{4}-\d\d-\d\dT[\d:.]+Z/g, formatTime);
