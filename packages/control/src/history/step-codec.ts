@@ -16,7 +16,7 @@ import { trimStep } from "./step-trimming.ts";
 export const MAX_STEP_BYTES = 20_000;
 const MAX_JSON_BYTES = 2 ** 24;
 /**
- * Raise it if an earlier release would misread a step, or drop a field when it adds to one. A new version needs a
+ * Raise it if an earlier release would misread a step, or drop a count when it adds to one. A new version needs a
  * reader for the earlier ones; see docs/design/formats.md.
  */
 const FORMAT = 1;

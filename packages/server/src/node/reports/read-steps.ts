@@ -26,10 +26,11 @@ export async function readSteps(
   recorder: Recorder,
   page: StepPage,
   isShown: (policy: string) => boolean,
-): Promise<{ steps: Step[]; gaps: string[] }> {
+): Promise<{ steps: Step[]; gaps: string[]; hasReadAll: boolean }> {
   const { steps, gaps, isStoreAnswering } = await sumSteps(node, recorder, page, isShown);
+  const hasReadAll = gaps.length === 0;
   if (isStoreAnswering) gaps.push(...(await describeFailedWrites(recorder)));
-  return { steps, gaps };
+  return { steps, gaps, hasReadAll };
 }
 
 /** Like readSteps(), but its gaps are only those of this read. That saves a call to the store. */

@@ -93,6 +93,16 @@ describe("an export", { skip: withoutRedis, concurrent: true }, () => {
     await succeeds(inOutage);
   });
 
+  test("does not wait for a node that has paid its debt as it stopped", async (t) => {
+    const { proxy, second, run, cutOff, succeeds } = await startPair(t);
+    const inOutage = await cutOff();
+    await proxy.turn({ kind: "pass" });
+    await second.service.drain();
+
+    await succeeds(inOutage);
+    assert.match((await run("usage", "api")).stdout, /^ada,,month,,7,/m);
+  });
+
   test("does not wait for a node that has stopped without a debt", async (t) => {
     const { second, succeeds } = await startPair(t);
     await second.check("ada", 7);
