@@ -49,6 +49,28 @@ test("a block and a lower limit from two sides of a partition both apply", {
   });
 });
 
+test("an unblock of the file's block crosses a partition, and leaves the other side's limit", {
+  tags: "release",
+}, async (t) => {
+  const overrides = [{ key: "ada", plan: "pro", blocked: true }];
+  const api = { limits: bucket(5), plans: { pro: bucket(20) }, overrides };
+  const pair = await startGossipPair(t, `policies: ${JSON.stringify({ api })}`);
+  const { nodes } = pair;
+  const admin = (index: number) => adminOf(nodes[index]!.adminPort);
+
+  await pair.cut();
+  await eventually(() => admin(0).call("POST", "/policies/api/unblock", { key: "ada" }));
+  await eventually(() => admin(1).override({ key: "ada", limits: bucket(2) }));
+  await expectLayers([nodes[1]!], /^burst of 2,[^|]*\| blocked \| plan pro$/);
+
+  await pair.heal();
+  const merged = /^burst of 2,[^|]*\| plan pro \| the file's block is lifted$/;
+  await expectLayers(nodes, merged);
+  await pair.restart(1);
+  await expectLayers(nodes, merged);
+  for (const node of nodes) assert.equal((await explain(node)).allowed, true);
+});
+
 test("changes around a failover of Redis are each stored once, and remove only their own layer", {
   tags: "release",
 }, async (t) => {

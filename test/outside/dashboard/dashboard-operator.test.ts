@@ -162,24 +162,44 @@ test("the downloaded file has a key's block, limits, plan and billing day", SLOW
   await deploy(yaml);
   await expect({ ada: 0 });
 
-  // From here on, only the file has the key.
   await step(keyPage("ada"), async (page) => {
     await press(page, "Unblock");
     await save(page);
-    await see(page, /the key stays blocked as "ada", so delete its blocked: true in the file/);
+    await see(page, /the file's block is lifted/);
     await screenshot(page, "operator-exported");
   });
-  await admin().batch({ remove: ["ada"] });
-  await expect({ ada: 0 });
-
-  await deploy(yaml.replace(", blocked: true", ""));
   await expect({ ada: [50, 20] });
-  const { plan, billingDay, layers } = await admin().explain({ policy: "api", key: "ada" });
-  assert.deepEqual([plan, billingDay], ["pro", 15]);
+
+  // From here on, only the file has the key's limits, plan and billing day.
+  await admin().batch({ remove: ["ada"] });
+  await expect({ ada: [50, 20] });
+  const { allowed, plan, billingDay, layers } = await admin().explain({
+    policy: "api",
+    key: "ada",
+  });
+  assert.deepEqual([allowed, plan, billingDay], [true, "pro", 15]);
   assert.deepEqual(
-    layers?.map(({ origin }) => origin),
-    [undefined, undefined, undefined],
+    layers?.map(({ origin }) => origin !== undefined),
+    [false, false, false, true],
   );
+
+  // The unblock can be removed, and repeated for a block that only the file has.
+  await step(keyPage("ada"), async (page) => {
+    await press(layer(page, "block is lifted"), "Remove");
+    await save(page);
+  });
+  await expect({ ada: 0 });
+  await step(keyPage("ada"), async (page) => {
+    await press(page, "Unblock");
+    await save(page);
+  });
+  await expect({ ada: [50, 20] });
+
+  // A later file blocks the key again.
+  await deploy(yaml.replace(", blocked: true", ""));
+  await eventually(async () => assert.match((await admin().changes())[0]!.reason, /out of date/));
+  await deploy(yaml);
+  await expect({ ada: 0 });
 });
 
 test("the blocks of the file stay, and reach the keys with a plan", SLOW, async (t) => {

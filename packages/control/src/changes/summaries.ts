@@ -46,7 +46,8 @@ function describeEffect(
   const { plan, limits, only, unlimited, blocked } = override;
   if (blocked) return "blocked";
   if (unlimited) return "unlimited";
-  if (limits === undefined) return `plan ${plan}`;
+  // Only a lift has neither limits nor a plan.
+  if (limits === undefined) return plan ? `plan ${plan}` : "the file's block is lifted";
 
   const summary = summarizeLimits(limits);
   if (only) return `only ${summary}`;

@@ -108,7 +108,13 @@ export function resetForm(explanation: Explanation): ChangeForm {
   };
 }
 
-const REMOVED = { block: "block", limits: "override", plan: "plan", day: "billing day" };
+const REMOVED = {
+  block: "block",
+  lift: "unblock",
+  limits: "override",
+  plan: "plan",
+  day: "billing day",
+};
 
 export function removeOverrideForm(target: Target, override: OverrideEntry): ChangeForm {
   const change = override.origin?.id;

@@ -10,7 +10,7 @@ import { useService } from "../service.ts";
 import { SLOW_POLL_MS, useResource } from "../use-resource.ts";
 import { readReach } from "./override-fields.tsx";
 
-export type LayerSort = "block" | "limits" | "plan" | "day";
+export type LayerSort = "block" | "lift" | "limits" | "plan" | "day";
 
 /** What the fields of a form do to the layers of a key. */
 export interface LayerChange {
@@ -99,6 +99,7 @@ export function isOfKey(layer: OverrideEntry, key: string): boolean {
 
 export function sortOf(layer: Omit<OverrideEntry, "summary">): LayerSort {
   if (layer.blocked) return "block";
+  if (layer.blocked === false) return "lift";
   if (isDayOnly(layer)) return "day";
   return isPlanOnly(layer) ? "plan" : "limits";
 }

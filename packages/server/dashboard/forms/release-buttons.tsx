@@ -9,9 +9,9 @@ export function ReleaseButtons({ explanation }: { explanation: Explanation }) {
   const { mayChange, mayReset } = useService().status;
   const { policy, override, allowed, blocked } = explanation;
 
-  // An override without an origin is from the configuration file, and can only be removed there.
+  // A block in an application's code can only be removed there.
   const isPermitted = override?.blocked
-    ? override.origin !== undefined && mayChange.includes(policy)
+    ? (override.origin !== undefined || !override.code) && mayChange.includes(policy)
     : mayReset.includes(policy);
   if (!isPermitted) return undefined;
 

@@ -131,7 +131,7 @@ export function OverrideCard({ explanation }: CardProps) {
   const rows = layers.map((layer) => {
     const { key, origin, summary } = layer;
     const target = { policy, key, revision };
-    const isEditable = policyEntry !== undefined && sortOf(layer) !== "day";
+    const isEditable = policyEntry !== undefined && !["day", "lift"].includes(sortOf(layer));
 
     // A layer without an origin is from the configuration file, and can only be removed there.
     return (

@@ -165,8 +165,8 @@ export const change = resource("Change", {
   kind: about(
     v.picklist(CHANGE_KINDS),
     "What was changed. The kind `plan` is an override that only assigns a plan to a key. A key's plans, " +
-      "billing day, limits and block change independently of each other. The kind `reload` records that a " +
-      "node has applied another configuration file.",
+      "billing day, limits and block change independently of each other. The kind `lift` ends a block of " +
+      "the configuration file. The kind `reload` records that a node has applied another configuration file.",
   ),
   policy: text("For a reload, `*` stands for the rest of the file, such as `access`."),
   keys: v.optional(keyCounts),

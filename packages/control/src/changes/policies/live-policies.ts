@@ -9,11 +9,12 @@
 //   setCode()        an application, from its own code; copyFromCode() and deleteCode() follow its edits
 
 import type { CoordinationName, OverrideOptions, PolicyOptions } from "tidegate";
-import { unmarkExact } from "tidegate/internal/options";
+import { unmarkExact, withoutBlock } from "tidegate/internal/options";
 import { atOnce, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
 import type { Change, ChangeTarget, ChangeValue } from "../change.ts";
+import { defineOverride, type OverrideDefinition, untilOf } from "../definitions.ts";
 import {
   definitionIn,
   type FilePolicy,
@@ -23,6 +24,7 @@ import {
   type PublishedPolicy,
 } from "../file-policies.ts";
 import { HeapBudget } from "../heap-budget.ts";
+import { findBlockedEntry, findLift, markLiftIfSpent } from "../lifts.ts";
 import type { KeyForm, KeyHasher, PolicyRules } from "../policy-rules.ts";
 import type { Problems } from "../problems.ts";
 import { US_PER_MS } from "./key-overrides.ts";
@@ -71,6 +73,8 @@ export class LivePolicies {
   readonly #queue: UpdateQueue;
   /** From the last setPublished(): whether only other nodes have a policy of this name. */
   #isForeign = (_name: string) => false;
+  /** The time of the last setFile(), in the order of the log. */
+  #loadedAt = "";
 
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
@@ -130,6 +134,34 @@ export class LivePolicies {
     return definitionIn(this.#table.fileOf(policy), key);
   }
 
+  /** Like inFile() for a key, but without a block that is lifted. */
+  inFileAfterLift(policy: string, key: string): OverrideDefinition | null {
+    const written = this.inFile(policy, key) as OverrideDefinition | null;
+    if (written === null || this.findLift(policy, key) === undefined) return written;
+
+    const rest = withoutBlock({ key, ...written });
+    return rest === undefined ? null : defineOverride(rest);
+  }
+
+  /** Returns the change that lifts the file's block of a key, if there is one. */
+  findLift(policy: string, key: string): Change | undefined {
+    return findLift(this.#options.log, this.#keyInFile(policy, key), this.#clock.nowMs());
+  }
+
+  /** Returns the value of a change that would lift the file's block of a key; undefined unless that is in force. */
+  proposeLift(policy: string, key: string): OverrideDefinition | undefined {
+    const entry = findBlockedEntry(this.#keyInFile(policy, key));
+    const hasBlock = entry !== undefined && untilOf(entry) > this.#clock.nowMs();
+    if (!hasBlock || this.findLift(policy, key) !== undefined) return undefined;
+
+    const { until } = defineOverride(entry);
+    return { blocked: false, ...(until !== undefined && { until }) };
+  }
+
+  #keyInFile(policy: string, key: string) {
+    return { policy, key, file: this.#table.fileOf(policy) };
+  }
+
   /** Returns the policies of this node's own file, by name. Later reloads do not change the result. */
   listFile(): Map<string, FilePolicy> {
     const policies = new Map<string, FilePolicy>();
@@ -174,7 +206,12 @@ export class LivePolicies {
 
   /** Brings the policies up to date with the log, for these targets. */
   apply(targets: readonly ChangeTarget[]): Promise<unknown> {
-    return this.#queue.run(this.#updater.applyTargets(targets));
+    return this.#queue.run(this.#applyTargets(targets));
+  }
+
+  *#applyTargets(targets: readonly ChangeTarget[]): Steps {
+    yield* this.#markSpentLifts(targets);
+    yield* this.#updater.applyTargets(targets);
   }
 
   /**
@@ -182,9 +219,27 @@ export class LivePolicies {
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
   async setFile(configuration: PolicyFile, rules: PolicyRules): Promise<string[]> {
-    const changed = await this.#queue.run(this.#updater.reload(configuration.policies, rules));
+    const changed = await this.#queue.run(this.#reload(configuration, rules));
     this.sources = configuration.sources;
     return changed ?? [];
+  }
+
+  *#reload({ policies }: PolicyFile, rules: PolicyRules): Steps<string[]> {
+    const { log } = this.#options;
+    const changed = yield* this.#updater.reload(policies, rules);
+    this.#loadedAt = log.nextTime(this.#clock.nowMs());
+    // The caller must go on without a pause, because its frontends may still use a policy that is gone now.
+    atOnce(this.#markSpentLifts(log.changes.filter(({ kind }) => kind === "lift")));
+    return changed;
+  }
+
+  *#markSpentLifts(targets: readonly ChangeTarget[]): Steps {
+    const times = { loadedAt: this.#loadedAt, nowMs: this.#clock.nowMs() };
+    for (const { kind, policy, key } of targets) {
+      if (kind !== "lift" && kind !== "override") continue;
+      markLiftIfSpent(this.#options.log, this.#keyInFile(policy, key!), times);
+      yield;
+    }
   }
 
   /**

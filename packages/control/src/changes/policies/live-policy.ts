@@ -69,7 +69,12 @@ export class LivePolicy {
   copyFromCode(file: FilePolicy, key: string): void {
     const written = file.code!.overrides.writtenOf(key);
     const adapted = written.map(({ options }) => this.adaptOverride(options, file));
-    this.#edit(key, () => this.compiled.overrides.set(key, adapted));
+    this.setWritten(key, adapted);
+  }
+
+  /** Replaces the overrides of a key that lie below an operator's layers. */
+  setWritten(key: string, overrides: readonly OverrideOptions[]): void {
+    this.#edit(key, () => this.compiled.overrides.set(key, overrides));
   }
 
   /**

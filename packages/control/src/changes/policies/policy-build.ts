@@ -99,7 +99,7 @@ export function* checkDefinition(
   for (const change of context.log.latestIn(input.name)) {
     const isInForce =
       isAboutOverride(change) && endOf(change) > nowMs && !current.problems.isRejected(change);
-    if (isInForce) {
+    if (isInForce && change.kind !== "lift") {
       const override = policy.adaptOverride(overrideSetBy(change), change);
       policy.checkOverride(input.rules, override);
     }

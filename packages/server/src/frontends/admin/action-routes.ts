@@ -71,7 +71,7 @@ export async function unblock(call: EditCall, request: { key: string }): Promise
     const detail = `This key is blocked as ${show(before.override!.key)}; pass that to end the block.`;
     throw new ProblemError("conflict", detail);
   }
-  const removal = await removeBlockingOverride(call, overrideKey, before);
+  const removal = await endOwnBlocks(call, overrideKey, before);
 
   // The policy may have been removed while the removal was being stored.
   authorize(call);
@@ -89,21 +89,32 @@ function isSameKey({ key }: OverrideEntry, overrideKey: string): boolean {
 }
 
 function describeBlock({ key, origin, code }: OverrideEntry): string {
-  const remedy = origin
-    ? "unblock that too"
-    : `delete its blocked: true in the ${code ? "code" : "file"}`;
+  const remedy = code && !origin ? "delete its blocked: true in the code" : "unblock that too";
   return `the key stays blocked as ${show(key)}, so ${remedy}`;
 }
 
-function removeBlockingOverride(
+/** Lifts the file's block of exactly this key or pattern, and removes an operator's. */
+async function endOwnBlocks(
   call: EditCall,
-  overrideKey: string,
-  { policy, revision }: Explanation,
+  key: string,
+  { policy, revision, layers = [] }: Explanation,
 ): Promise<ChangeEntry> {
-  // Nothing but a block is removed, so the caller need not pass a revision.
-  const by = { ...call.by, revision: call.by.revision ?? revision };
-  const target = { kind: "override", policy, key: overrideKey } as const;
-  return recordRemoval({ ...call, by }, target, ({ after }) => isBlock(after));
+  // Nothing but a block is ended, so the caller need not pass a revision.
+  const reviewed = { ...call, by: { ...call.by, revision: call.by.revision ?? revision } };
+  const removeBlock = () =>
+    recordRemoval(reviewed, { kind: "override", policy, key }, ({ after }) => isBlock(after));
+
+  const value = call.node.control.policies.proposeLift(policy, key);
+  if (value === undefined) return removeBlock();
+
+  // The removal comes first, because it fails if a colleague has blocked the key anew. Nothing is changed then.
+  const hasChange = layers.some((layer) => layer.blocked && layer.origin && isSameKey(layer, key));
+  const removal = hasChange ? await removeBlock() : undefined;
+  const lift = await recordEdit(reviewed, () => ({ kind: "lift", policy, key, value }));
+  if (removal === undefined) return lift;
+
+  const summary = `${lift.summary}; and in #${removal.revision}: the operator's block is removed`;
+  return { ...lift, summary, furtherRevisions: [removal.revision] };
 }
 
 function endStoredBlock(call: EditCall, key: string, state: Explanation): Promise<ChangeEntry> {

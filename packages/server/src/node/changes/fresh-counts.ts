@@ -31,7 +31,8 @@ export function warnOfChange(policies: LivePolicies, change: Change): string | u
   }
 
   const requested = overrideSetBy(change);
-  if (requested.blocked || requested.unlimited || kind === "billing-day") return undefined;
+  const keepsLimits = kind === "billing-day" || kind === "lift";
+  if (requested.blocked || requested.unlimited || keepsLimits) return undefined;
 
   const current = policies.findBelowBlocks(name, key);
   const limitsUnder = (override: OverrideOptions | undefined) =>

@@ -1,9 +1,11 @@
-// No change lifts a block in the configuration file. A blocked key has the limit 0.
+// Only an unblock lifts a block in the configuration file. A blocked key has the limit 0.
 
 import assert from "node:assert/strict";
-import { test } from "vitest";
+import { eventually } from "tidegate-test-support/eventually";
+import { describe, type TestContext, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
+import { start, api as withPlans } from "./many-support.ts";
 import { bucket, startNode } from "./support.ts";
 
 test("neither a batch, an undo nor new limits lift a block of the file", async (context) => {
@@ -37,4 +39,95 @@ test("neither a batch, an undo nor new limits lift a block of the file", async (
   // Without the block, the last change applies.
   await reloadWithOverrides([]);
   assert.equal(await limitOfAnn(), 9);
+});
+
+describe("an unblock of a key that the file blocks", () => {
+  const BLOCKED = { key: "a", plan: "pro", blocked: true };
+
+  /** The policy has a limit of 1, and the plans "pro" with 5 and "team" with 9. */
+  async function startAndUnblock(context: TestContext, overrides: object[] = [BLOCKED]) {
+    const node = await start(context, { overrides });
+    const unblock = (key = "a") => node.call("POST", "/policies/api/unblock", { key });
+    async function deploy(...next: object[]) {
+      const policies = { api: { ...withPlans, overrides: next } };
+      const settings = { ports: TEST_CONFIGURATION.ports, policies };
+      await node.service.reload({ configuration: await createConfiguration(settings) });
+    }
+    const waitForRemoval = () =>
+      eventually(async () => {
+        node.timers.advance(1_000);
+        const lifts = (await node.changes()).filter(({ kind }) => kind === "lift");
+        assert.equal(lifts[0]!.reason, "the unblock is out of date");
+      });
+    return { ...node, unblock, deploy, waitForRemoval, lift: await unblock() };
+  }
+
+  test("is listed, and can be undone or removed", async (context) => {
+    const node = await startAndUnblock(context, [{ key: "a", blocked: true }]);
+    assert.equal(await node.limitOf("a"), 1);
+    assert.equal(node.lift.undoSummary, "blocked");
+    const { layers } = await node.explain({ policy: "api", key: "a" });
+    assert.partialDeepStrictEqual(layers, [{ blocked: false, origin: { id: node.lift.id } }]);
+    assert.doesNotMatch(await node.call<string>("GET", "/policies?format=yaml"), /key: a/);
+
+    await node.undo(node.lift);
+    assert.equal(await node.limitOf("a"), 0);
+
+    const { id } = await node.unblock();
+    await node.call("DELETE", "/policies/api/overrides", { key: "a", change: id });
+    assert.equal(await node.limitOf("a"), 0);
+  });
+
+  test("leaves the block of a pattern, and says so", async (context) => {
+    const node = await startAndUnblock(context, [BLOCKED, { key: "a*", blocked: true }]);
+    assert.match(node.lift.summary, /the key stays blocked as "a\*", so unblock that too/);
+    await assert.rejects(node.unblock("ab"), /409 This key is blocked as "a\*"/);
+    assert.equal(await node.limitOf("a"), 0);
+
+    await node.unblock("a*");
+    assert.deepEqual([await node.limitOf("a"), await node.limitOf("ab")], [5, 1]);
+  });
+
+  test("outlasts other edits of the file and the policy, and a temporary block", async (context) => {
+    const node = await startAndUnblock(context);
+    await node.deploy({ ...BLOCKED, plan: "team" }, { key: "b", blocked: true });
+    await node.call("PUT", "/policies/api", { definition: { ...withPlans, limits: bucket(2) } });
+    assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [9, 0]);
+
+    await node.override({ key: "a", blocked: true, for: "1h" });
+    assert.equal(await node.limitOf("a"), 0);
+    assert.equal((await node.unblock()).summary, "removed");
+    assert.equal(await node.limitOf("a"), 9);
+    assert.deepEqual((await node.status()).nodes[0]!.problems, []);
+  });
+
+  test("does not lift a block with another end", async (context) => {
+    const node = await startAndUnblock(context);
+    await node.deploy({ ...BLOCKED, until: "2099-01-01T00:00:00Z" });
+    assert.equal(await node.limitOf("a"), 0);
+
+    await node.unblock();
+    assert.equal(await node.limitOf("a"), 5);
+  });
+
+  test("does not lift the same block in a later file, even before the log has its removal", async (context) => {
+    const node = await startAndUnblock(context);
+    await node.deploy({ key: "a", plan: "pro" });
+    await node.deploy(BLOCKED);
+    assert.equal(await node.limitOf("a"), 0);
+
+    await node.waitForRemoval();
+    await node.unblock();
+    assert.equal(await node.limitOf("a"), 5);
+  });
+
+  test("ends with a new standing block, which an export would move into the file", async (context) => {
+    const node = await startAndUnblock(context);
+    await node.batch({ set: [{ key: "a", blocked: true }] });
+    assert.equal(await node.limitOf("a"), 0);
+
+    await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+    assert.equal(await node.limitOf("a"), 0);
+    await node.waitForRemoval();
+  });
 });

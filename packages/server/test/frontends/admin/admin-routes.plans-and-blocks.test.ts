@@ -243,10 +243,28 @@ describe("a deployed export", () => {
     ]);
 
     await deploy(node, yaml);
+    for (const service of [node, empty]) {
+      await service.call("POST", "/policies/api/unblock", { key: "a" });
+    }
+    assert.deepEqual([await node.limitOf("a"), await empty.limitOf("a")], [50, 20]);
+    assert.partialDeepStrictEqual(await empty.explain({ policy: "api", key: "a" }), {
+      plan: "pro",
+      billingDay: 15,
+    });
+    assert.match(await exportOf(empty), /key: a, plan: pro, .*capacity: 20.*billingDay: 15/);
+    assert.doesNotMatch(await exportOf(empty), /blocked/);
+  });
+
+  test("leaves a key on its plan after an unblock", async (context) => {
+    const node = await start(context, { overrides: onPlan("pro", ["a"]) });
+    await node.override({ key: "a", blocked: true });
+    await deploy(node, await exportOf(node));
+
     const { summary } = await node.call("POST", "/policies/api/unblock", { key: "a" });
-    assert.match(summary, /the key stays blocked as "a", so delete its blocked: true in the file/);
-    await deploy(empty, yaml.replace(", blocked: true", ""));
-    assert.equal(await empty.limitOf("a"), 20);
+
+    assert.match(summary, /^the file's block is lifted; and in #\d+: the operator's block/);
+    assert.partialDeepStrictEqual(await node.check("a"), { allowed: true, limit: 5 });
+    assert.match(await exportOf(node), /key: a, plan: pro }/);
   });
 
   test("has the limits that a raise takes from a pattern", async (context) => {

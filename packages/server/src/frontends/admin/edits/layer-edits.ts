@@ -81,7 +81,8 @@ export function removeLayer(
   change: string,
 ): Promise<ChangeEntry> {
   return recordEdit(call, () => {
-    const { kind, slot } = findLayer(call, target, change);
+    const lift = call.node.control.policies.findLift(target.policy, target.key);
+    const { kind, slot } = lift && hasName(lift, change) ? lift : findLayer(call, target, change);
     return { ...target, kind, slot, value: null };
   });
 }
@@ -90,7 +91,7 @@ export function removeLayer(
 function findLayer(call: EditCall, { policy, key }: KeyOfPolicy, change: string): Change {
   const [layer, namesake] = call.node.control.changes.log
     .allLayersOf(policy, key, sharedNowMs(call))
-    .filter(({ id, revision }) => id === change || `${revision}` === change);
+    .filter((candidate) => hasName(candidate, change));
   if (layer === undefined) {
     const detail = `That override for ${show(key)} in ${policy} is already gone, so nothing was changed.`;
     throw new ProblemError("not-found", detail);
@@ -100,6 +101,10 @@ function findLayer(call: EditCall, { policy, key }: KeyOfPolicy, change: string)
     throw new ProblemError("conflict", detail);
   }
   return layer;
+}
+
+function hasName({ id, revision }: Change, name: string): boolean {
+  return id === name || `${revision}` === name;
 }
 
 /** Version 0.2 has stored some plans in one layer with limits. Those limits stay. */
