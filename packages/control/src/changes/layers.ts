@@ -54,12 +54,20 @@ export function findReplacedLayer(
 }
 
 /**
- * Whether a request repeats what a key has, with another end. A temporary raise that also names the key's standing plan
- * does not, so it must not end that plan.
+ * Whether a request repeats what a key has, to give this part another end. A raise may also name the key's standing plan
+ * or billing day. Those get its end only if one request has set them together with the raise.
  * @param layers all of the key.
+ * @param parts all of the request.
  */
-export function onlyMovesEnd(layers: readonly Change[], parts: readonly OverrideDefinition[]) {
-  return parts.every((part) => isDayOnly(part) || findTwin(layers, part) !== undefined);
+export function onlyMovesEnd(
+  layers: readonly Change[],
+  parts: readonly OverrideDefinition[],
+  part: OverrideDefinition,
+): boolean {
+  const isRepeat = parts.every((other) => isDayOnly(other) || findTwin(layers, other));
+  const exception = parts.find((other) => kindOfOverride(other) === "override");
+  if (!isRepeat || exception === undefined || kindOfOverride(part) === "override") return isRepeat;
+  return findTwin(layers, part)?.at === findTwin(layers, exception)!.at;
 }
 
 /** Returns the layer that differs from a value at most in its end. */
@@ -98,6 +106,11 @@ export function splitOverride(value: OverrideDefinition): OverrideDefinition[] {
   if (plan) parts.push({ plan });
   if (billingDay) parts.push({ billingDay });
   return until === undefined ? parts : parts.map((part) => ({ ...part, until }));
+}
+
+/** Returns the field `withPlan` of the change that sets a part of a requested override. */
+export function comesWithPlan(part: OverrideDefinition | null, requested: OverrideDefinition) {
+  return part?.limits !== undefined && requested.plan !== undefined ? true : undefined;
 }
 
 /** Whether two parts of overrides are both blocks, both limits, both plans or both billing days. */

@@ -1,5 +1,6 @@
 // The form that grants a key extra units. Only calendar windows accept grants.
 
+import { markExact } from "tidegate/internal/options";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { readText } from "../components/form-events.ts";
 import { TextField } from "../components/text-field.tsx";
@@ -34,7 +35,7 @@ function grantForm(explanation: Explanation): ChangeForm {
     readBody(fields) {
       const periodEnd = readText(fields, "periodEnd");
       return {
-        key,
+        key: markExact(key),
         id,
         units: Number(fields.get("units")),
         limit: fields.get("limit"),

@@ -101,7 +101,7 @@ export function resetForm(explanation: Explanation): ChangeForm {
     path: `policies/${policy}/reset`,
     revision,
     readBody: (fields) => ({
-      key,
+      key: markExact(key),
       limit: fields.get("limit") || undefined,
       previous: fields.has("previous"),
     }),

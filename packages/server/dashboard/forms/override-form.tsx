@@ -12,13 +12,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { Limit } from "tidegate";
-import {
-  isPlanOnly,
-  markExact,
-  readLimitId,
-  unmarkExact,
-  validateLimit,
-} from "tidegate/internal/options";
+import { isPlanOnly, markExact, readLimitId, validateLimit } from "tidegate/internal/options";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import type { OverrideEntry, PolicyEntry } from "../../src/node/resources.ts";
 import { callApi } from "../api.ts";
@@ -292,7 +286,7 @@ function useLimitsOfKey(draft: OverrideDraft, key: string): ShownLimits | undefi
     let isCancelled = false;
     const timer = window.setTimeout(async () => {
       const { data } = await callApi<Explanation>(
-        `explain?${new URLSearchParams({ policy, key: unmarkExact(key) })}`,
+        `explain?${new URLSearchParams({ policy, key })}`,
       );
       if (!isCancelled) setLimits(data === undefined ? draft : draftOverride(data));
     }, TYPING_PAUSE_MS);

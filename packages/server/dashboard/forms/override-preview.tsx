@@ -30,7 +30,7 @@ interface OverridePreviewProps {
 
 export function OverridePreview({ policy, value: key, readChange }: OverridePreviewProps) {
   const { refreshKey } = useService();
-  const path = `explain?${new URLSearchParams({ policy, key: unmarkExact(key) })}`;
+  const path = `explain?${new URLSearchParams({ policy, key })}`;
   const { data } = useResource<Explanation>(path, { refreshKey, intervalMs: SLOW_POLL_MS });
   const element = useRef<HTMLDivElement>(null);
   const [text, setText] = useState("");

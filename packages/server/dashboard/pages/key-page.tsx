@@ -2,6 +2,7 @@
 // offers the buttons that change the key.
 
 import { useEffect, useState } from "preact/hooks";
+import { markExact } from "tidegate/internal/options";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { FormButton } from "../components/form-button.tsx";
 import { Loading, PageHead, ProblemNotice, type Tone } from "../components/layout.tsx";
@@ -93,7 +94,9 @@ function toExplainQuery(pageQuery: URLSearchParams) {
   const id = pageQuery.get("id");
   if (id) return new URLSearchParams({ id });
 
-  const parameters = [...pageQuery].filter(([name]) => EXPLAIN_PARAMETERS.includes(name));
+  const parameters = [...pageQuery]
+    .filter(([name]) => EXPLAIN_PARAMETERS.includes(name))
+    .map(([name, value]) => [name, name === "key" ? markExact(value) : value]);
   const range = currentRange() ?? lastMinutes(LIVE_CHART_MINUTES);
   return new URLSearchParams({ ...Object.fromEntries(parameters), ...range });
 }

@@ -1,5 +1,6 @@
 // Searches all policies for a key. It lists the recorded keys that contain the text, and then the exact key.
 
+import { markExact } from "tidegate/internal/options";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { HistoryRange } from "../components/history.tsx";
 import { Card, Loading, PageHead } from "../components/layout.tsx";
@@ -125,7 +126,7 @@ function MatchRow({ match }: { match: Match }) {
   const { policy, key } = match;
   const { refreshKey } = useService();
   const range = currentRange() ?? lastMinutes(LIVE_MINUTES);
-  const path = `explain?${new URLSearchParams({ policy, key, ...range })}`;
+  const path = `explain?${new URLSearchParams({ policy, key: markExact(key), ...range })}`;
   const { data: explanation, problem } = useResource<Explanation>(path, {
     refreshKey,
     intervalMs: RESULT_POLL_MS,

@@ -261,7 +261,8 @@ export const batchResult = resource("BatchResult", {
   ),
   conflicts: listOf(
     v.strictObject({ key: text(), detail: text() }),
-    "The keys that were not changed because of a conflict, each with the reason.",
+    "The keys that were not changed because of a conflict, each with the reason. It also lists each key that " +
+      "looks like a pattern or an IP range, because only the key with that name was changed.",
   ),
 });
 

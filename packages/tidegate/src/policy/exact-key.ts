@@ -34,6 +34,17 @@ export function readKeyOrPattern(key: string | { readonly pattern: string }): st
   return markExact(key);
 }
 
+/** No caller has an IP range as its key, so a block of that name would stop nobody. */
+export function rejectBlockOfRange(
+  key: unknown,
+  overrides: readonly { blocked?: boolean }[],
+): void {
+  if (typeof key !== "string" || !looksLikeWideRange(key)) return;
+  if (overrides.some((override) => override?.blocked)) {
+    throw optionError("key", "passed as { pattern } to block an IP range", key);
+  }
+}
+
 /** Returns the key of an override that matches no other caller than this one. Most keys stay as they are. */
 export function markExact(key: string): string {
   const isAmbiguous = key.includes("*") || looksLikeWideRange(key) || isMarkedExact(key);

@@ -1,5 +1,6 @@
 // The admin command `explain`: why a key was denied, and what decision it would get now.
 
+import { markExact } from "tidegate/internal/options";
 import type { History } from "../../node/history-resources.ts";
 import type { Explanation } from "../../node/reports/explanation-resources.ts";
 import type { AdminClient } from "./admin-client.ts";
@@ -51,7 +52,12 @@ async function explainInAllPolicies(client: AdminClient, key: string) {
     const own = ofKey[names.indexOf(match.policy)];
     if (match.denied === 0 || own === undefined || match.key === own.key) continue;
     ofMatches.push(
-      await getExplanation(client, { policy: match.policy, key: match.key, from, ...UNTIL_NOW }),
+      await getExplanation(client, {
+        policy: match.policy,
+        key: markExact(match.key),
+        from,
+        ...UNTIL_NOW,
+      }),
     );
   }
   return { ofMatches, ofKey };

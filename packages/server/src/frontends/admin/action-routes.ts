@@ -16,9 +16,10 @@ import { recordRemoval } from "./edits/repeatable-edits.ts";
 
 export async function reset(
   call: EditCall,
-  { key, limit, previous }: { key: string } & ResetOptions,
+  { key: named, limit, previous }: { key: string } & ResetOptions,
 ): Promise<ChangeEntry> {
   const { control, limiter } = call.node;
+  const key = unmarkExact(named);
   authorize(call);
 
   const state = await readKeyState(call, key);

@@ -1,6 +1,6 @@
 // GET /admin/v1/explain: why a key is denied or allowed. The query names the key, or has the id of one denial.
 
-import { requestError } from "tidegate/internal/options";
+import { requestError, unmarkExact } from "tidegate/internal/options";
 import { toMs } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
@@ -27,7 +27,7 @@ async function explainKey(call: AdminCall): Promise<Explanation> {
   const { node, query } = call;
   const {
     policy = node.configuration.defaultPolicy,
-    key,
+    key: named,
     cost,
     plan,
     from,
@@ -36,6 +36,7 @@ async function explainKey(call: AdminCall): Promise<Explanation> {
   if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
   findPolicy(call, policy);
 
+  const key = unmarkExact(named);
   const request = { policy, key, cost, plan };
   if (from === undefined && to === undefined) return explain(node, request);
 

@@ -3,7 +3,7 @@
 
 import type { OverrideOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
-import { defineOverride, type LivePolicy, overrideSetBy } from "tidegate-control";
+import { defineOverride, type LivePolicy, overrideSetBy, splitOverride } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { fitsCsv, writeCsvHeader, writeCsvRow } from "../../config/overrides-csv.ts";
 import { writeBlock, writeFlow } from "../../config/write-yaml.ts";
@@ -142,7 +142,8 @@ function* appendOverrides(
       const layer = formatOverride(overrideSetBy(change));
       output.add(formatComment(`Left out, so keep change #${change.revision}: ${layer}`));
     }
-    if (!belongsInYaml(override)) continue;
+    const isEmpty = splitOverride(defineOverride(override)).length === 0;
+    if (isEmpty || !belongsInYaml(override)) continue;
 
     const { exported, hadStaleLimits } = dropStaleLimits(policy, override);
     if (hadStaleLimits) {

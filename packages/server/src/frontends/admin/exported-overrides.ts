@@ -2,23 +2,25 @@
 // still be right when a temporary change has ended, and it cannot have limits that no longer fit their policy.
 
 import type { Limit, OverrideOptions } from "tidegate";
-import { readLimitId } from "tidegate/internal/options";
+import { isPartial, isPattern, readLimitId } from "tidegate/internal/options";
 import {
   type Change,
   defineOverride,
   isSameSort,
   type LivePolicy,
   type OverrideDefinition,
+  overrideSetBy,
   splitOverride,
   untilOf,
 } from "tidegate-control";
 import type { Control } from "../../node/changes/control.ts";
 import { overridesAt } from "../../node/reports/pages.ts";
+import { overlapInPart } from "./pattern-overlap.ts";
 
 export type ExportedOverride = OverrideOptions & {
   /** Set if a temporary block or limit is in force instead of this override. */
   readonly isTemporarilyReplaced?: true;
-  /** The standing changes that stay in the log, because the file has a temporary entry for their key. */
+  /** The changes that stay in the log, because the key's entry in a file cannot express them. */
   readonly leftOut?: readonly Change[];
 };
 
@@ -34,10 +36,56 @@ export function* listLastingOverrides(
   const policy = policies.byName.get(name);
   if (policy === undefined) return;
 
+  let patterns: string[] | undefined;
+  const overlapsAnother = (key: string) => {
+    patterns ??= [
+      ...overridesAt(policy, nowMs)
+        .map((other) => other.key)
+        .filter(isPattern),
+    ];
+    return patterns.some((other) => overlapInPart(key, other));
+  };
+
   for (const override of overridesAt(policy, nowMs)) {
-    const layers = changes.log.allLayersOf(name, override.key, nowMs);
-    yield layers.length === 0 ? override : combineLasting(policy, override, layers, nowMs);
+    const { key } = override;
+    const layers = changes.log.allLayersOf(name, key, nowMs);
+    if (layers.length === 0) {
+      yield override;
+      continue;
+    }
+
+    const lasting = combineLasting(policy, override, layers, nowMs);
+    const variesByKey =
+      isPattern(key) && inheritsLimits(policy, key, layers) && overlapsAnother(key);
+    yield variesByKey ? leaveOutLimits(lasting, layers) : lasting;
   }
+}
+
+/** Whether a key's changes leave its other limits to the next pattern that matches. */
+function inheritsLimits(policy: LivePolicy, key: string, layers: readonly Change[]): boolean {
+  const standing = layers.map(definitionOf).filter(({ until }) => until === undefined);
+  const written = policy.overrides.writtenOf(key).map(({ options }) => options);
+  return (
+    layers.some((layer) => layer.inherits && isPartial(overrideSetBy(layer))) &&
+    !standing.some(({ plan, only, unlimited }) => plan || only || unlimited) &&
+    !written.some(({ plan, limits }) => plan || limits)
+  );
+}
+
+/**
+ * A raise of "org7:*" leaves "org7:admin" the plan of "*:admin". In a file, the raise would hide that plan, so it stays
+ * in the log.
+ */
+function leaveOutLimits(
+  { limits, only, plan, ...rest }: ExportedOverride,
+  layers: readonly Change[],
+): ExportedOverride {
+  const raises = layers.filter((layer) => definitionOf(layer).limits !== undefined);
+  return { ...rest, leftOut: [...new Set([...(rest.leftOut ?? []), ...raises])] };
+}
+
+function definitionOf({ after }: Change): OverrideDefinition {
+  return after as OverrideDefinition;
 }
 
 function combineLasting(
@@ -47,7 +95,6 @@ function combineLasting(
   nowMs: number,
 ): ExportedOverride {
   const { key } = inForce;
-  const definitionOf = ({ after }: Change) => after as OverrideDefinition;
   const standing = layers.filter((layer) => definitionOf(layer).until === undefined);
   const remark = standing.length < layers.length && { isTemporarilyReplaced: true as const };
 
@@ -63,8 +110,8 @@ function combineLasting(
   const lasting = overrides.standingOf(key);
   if (lasting !== undefined) return { ...lasting, ...remark };
 
-  const last = overrides.chainOf(key).at(-1)?.options ?? inForce;
-  return last === inForce ? inForce : { ...last, ...remark };
+  const last = overrides.lastOf(key) ?? inForce;
+  return overrides.chainOf(key).length > 1 ? { ...last, ...remark } : last;
 }
 
 /**

@@ -62,6 +62,7 @@ export function showChange(log: ChangeLog, change: Change): ChangeEntry {
     ids,
     blocksAll,
     inherits,
+    withPlan,
     slot,
     limit,
     previous,

@@ -178,6 +178,33 @@ describe("a plan together with limits", () => {
       await assert.rejects(node.remove({ plan: true }), /409 .* several layers/);
       await node.expectAfter(61_000, 5);
     });
+
+    /** Sends the plan "pro" with a limit of 20, which ends after this time. */
+    async function sendRaise(node: Awaited<ReturnType<typeof startWithKey>>, ms: number) {
+      const until = new Date(Date.parse(node.timers.timestamp()) + ms).toISOString();
+      const confirmation = way === "set" && { revision: (await node.overrides()).revision };
+      await send(node, { plan: "pro", limits: bucket(20), until, ...confirmation });
+    }
+
+    test(`leaves the standing plan if a raise is extended: ${way}`, async (context) => {
+      const node = await startWithKey(context);
+      await node.batch({ set: onPlan("pro", ["a"]), author: "billing" });
+      await node.set({ limits: bucket(20), for: "1m" });
+
+      await sendRaise(node, 120_000);
+
+      await node.expectAfter(61_000, 20);
+      await node.expectAfter(61_000, 5);
+    });
+
+    test(`gets an end as a whole, if it was set as one: ${way}`, async (context) => {
+      const node = await startWithKey(context);
+      await send(node, { plan: "pro", limits: bucket(20) });
+
+      await sendRaise(node, 60_000);
+
+      await node.expectAfter(61_000, 1);
+    });
   }
 
   test("can be synced again, and ends as a whole", async (context) => {
@@ -271,6 +298,16 @@ describe("two named limits", () => {
     });
   }
 
+  test("a plan with limits applies over the file's only", async (context) => {
+    const plans = { pro: [named("x", 5), named("y", 50)] };
+    const overrides = [{ key: "a", only: true, limits: [named("x", 7)] }];
+    const node = await startWithKey(context, { limits, plans, overrides });
+
+    await node.set({ plan: "pro", limits: [named("x", 20)] });
+
+    assert.deepEqual(await limitsOfA(node), [20, 50]);
+  });
+
   test("a plan that was synced with limits is removed without them", async (context) => {
     const plans = { pro: [named("x", 10), named("y", 20)] };
     const node = await startWithKey(context, { limits, plans });
@@ -288,13 +325,20 @@ test("a key of a batch is never a pattern or a range", async (context) => {
   const limitsOf = (...keys: string[]) => Promise.all(keys.map(node.limitOf));
   const names = ["a*", "*a*", "0.0.0.0/0", "10.0.0.1/8", "::/0", "exact(b)"];
 
-  await node.batch({ set: [...onPlan("pro", names), { key: "*", blocked: true }] });
+  const set = [...onPlan("pro", names), { key: "*", blocked: true }];
+  const { conflicts } = await node.batch({ set });
 
+  const reported = conflicts.map(({ key }) => key);
+  assert.partialDeepStrictEqual(reported, ["exact(a*)", "exact(0.0.0.0/0)", "exact(*)"]);
   assert.deepEqual(await limitsOf(...names, "*"), [5, 5, 5, 5, 5, 5, 0]);
   assert.deepEqual(await limitsOf("ada", "b", "10.0.0.1", "2001:db8::/64"), [1, 1, 1, 1]);
 
   await node.override({ key: "a*", plan: "team" });
-  await node.batch({ remove: names });
+  const removal = await node.batch({ remove: names });
+  assert.match(
+    removal.conflicts.map(({ detail }) => detail).join(),
+    /^[^,]*, "a\*".* pattern stays/,
+  );
   assert.deepEqual(await limitsOf("ada", "a*", "::/0"), [9, 9, 1]);
 });
 
@@ -312,6 +356,35 @@ test("the user * and the pattern * are blocked and unblocked apart", async (cont
   assert.deepEqual(await limits(), [0, 1, 5]);
   await node.unblock("exact(*)");
   assert.deepEqual(await limits(), [1, 1, 5]);
+});
+
+test("explain and reset read exact() as the other commands do", async (context) => {
+  const node = await startWithKey(context);
+
+  for (const key of ["a*", "exact(bob)"]) {
+    const named = `exact(${key})`;
+    await node.check(key);
+    assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: named }), {
+      key,
+      allowed: false,
+    });
+
+    await node.call("POST", "/policies/api/reset", { key: named });
+    assert.equal((await node.check(key)).allowed, true);
+  }
+});
+
+test("a batch replaces another author's temporary plan only with a revision", async (context) => {
+  const node = await startWithKey(context);
+  const { revision } = await node.set({ plan: "team", for: "1h" });
+  const set = [{ key: "a", plan: "pro", until: "2099-01-01T00:00:00Z" }];
+
+  const result = await node.batch({ set, author: "billing" });
+  assert.partialDeepStrictEqual(result, { changed: 0, conflicts: [{ key: "a" }] });
+  assert.equal(await node.limitOf("a"), 9);
+
+  await node.batch({ set, author: "billing", revision });
+  assert.equal(await node.limitOf("a"), 5);
 });
 
 describe("a block", () => {

@@ -275,6 +275,31 @@ describe("a deployed export", () => {
     assert.match(await exportOf(node), /key: a, .*capacity: 7.*capacity: 20.*only: true/);
   });
 
+  describe("with two limits", () => {
+    const named = (name: string, capacity: number) => ({ ...bucket(capacity)[0], name });
+    const policy = {
+      limits: [named("x", 1), named("y", 2)],
+      plans: { pro: [named("x", 5), named("y", 50)] },
+    };
+
+    for (const [pattern, raise, key] of [
+      ["q:*", { key: "q:a", until: "2099-01-01T00:00:00Z" }, "q:a"],
+      ["*:admin", { key: "org7777:*" }, "org7777:admin"],
+    ] as const) {
+      test(`leaves ${key} the plan of ${pattern} below a raise`, async (context) => {
+        const node = await start(context, { ...policy, overrides: onPlan("pro", [pattern]) });
+        await node.override({ ...raise, limits: [named("x", 20)] });
+
+        const yaml = await exportOf(node);
+        await deploy(node, yaml);
+
+        const { limits } = await node.explain({ policy: "api", key });
+        assert.partialDeepStrictEqual(limits, [{ limit: 20 }, { limit: 50 }]);
+        assert.equal(yaml.includes("keep change #1"), pattern === "*:admin");
+      });
+    }
+  });
+
   test("keeps a temporary entry of the file, and names the change beside it", async (context) => {
     const overrides = [{ key: "a", blocked: true, until: "2099-01-01T00:00:00Z" }];
     const node = await start(context, { overrides });

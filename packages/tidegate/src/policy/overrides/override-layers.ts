@@ -20,6 +20,8 @@ export interface OverrideLayer {
   readonly blocksAll?: boolean | undefined;
   /** Whether its limits leave the key's others to the written override or a pattern. Those of version 0.2 hide them. */
   readonly inherits?: boolean | undefined;
+  /** Whether its limits were set together with a plan, which no plan or `only` below them may then hide. */
+  readonly withPlan?: boolean | undefined;
 }
 
 /** An override, and the layer that has caused it. That is undefined if the written override applies as it is. */
@@ -104,9 +106,9 @@ function mergeExceptions(
   // combineOverrides() chooses between the written plan and a changed one.
   const inherited = first?.inherits && written ? withoutPlan(written) : undefined;
   const lower = mergeExceptions(others, written, fits) ?? inherited;
-  if (lower?.limits === undefined) return upper;
+  if (lower?.limits === undefined || (first?.withPlan && lower.only)) return upper;
 
-  const merged = overlay(upper, lower);
+  const merged = overlay(upper, first?.withPlan ? withoutPlan(lower) : lower);
   return fits(merged) ? merged : upper;
 }
 

@@ -147,10 +147,14 @@ test("a plain key is never a pattern", () => {
   const limitOf = (key: string) => limiter.checkNow({ policy: "api", key, cost: 0 })!.limit;
 
   limiter.setOverride("api", "a*", { plan: "pro" });
-  for (const key of ["*", "0.0.0.0/0", "::/0"]) limiter.setOverride("api", key, { blocked: true });
+  limiter.setOverride("api", "*", { blocked: true });
+  for (const range of ["0.0.0.0/0", "::/0"]) {
+    limiter.setOverride("api", range, { plan: "pro" });
+    assert.throws(() => limiter.setOverride("api", range, { blocked: true }), /{ pattern }/);
+  }
   limiter.setPolicy("api", API);
 
-  assert.deepEqual(["a*", "*", "0.0.0.0/0", "::/0"].map(limitOf), [5, 0, 0, 0]);
+  assert.deepEqual(["a*", "*", "0.0.0.0/0", "::/0"].map(limitOf), [5, 0, 5, 5]);
   assert.deepEqual(["ada", "10.0.0.1", "2001:db8::/64", "exact(*)"].map(limitOf), [2, 2, 2, 2]);
   assert.deepEqual(warnings, ["TIDEGATE_EXACT_KEY"]);
 

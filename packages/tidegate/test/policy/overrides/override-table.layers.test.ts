@@ -62,3 +62,31 @@ test("a raise below a block is found if the two spell their address differently"
 
   assert.deepEqual(overrides.findBelowBlocks("10.0.0.1", 0)?.options.limits, limits);
 });
+
+test("a plan with limits replaces a plan that version 0.2 has stored with limits", () => {
+  const { overrides } = compileWithoutNode("api", { limits, plans: { pro: limits, team: limits } });
+  const layers = [
+    { override: { key: "a", plan: "team" }, change: {} },
+    { override: { key: "a", limits }, change: {}, inherits: true, withPlan: true },
+    { override: { key: "a", plan: "pro", limits }, change: {} },
+  ];
+
+  overrides.setLayers("a", layers, 0);
+
+  assert.equal(overrides.find("a", 0)?.options.plan, "team");
+});
+
+test("a raised pattern is combined only once with each pattern below it", () => {
+  const { overrides } = compileWithoutNode("api", {
+    limits,
+    plans: { pro: limits },
+    overrides: ["*:a", "*:b"].map((key) => ({ key, plan: "pro" })),
+  });
+  const raise = { override: { key: "org7:*", limits }, change: {}, inherits: true };
+  overrides.setLayers("org7:*", [raise], 0);
+
+  const [first, , again] = ["org7:a", "org7:b", "org7:a"].map((key) => overrides.find(key, 0));
+
+  assert.equal(first?.options.plan, "pro");
+  assert.equal(again, first);
+});

@@ -13,6 +13,7 @@ import { isDeepStrictEqual } from "node:util";
 import { isDayOnly, isPlanOnly } from "tidegate/internal/options";
 import {
   type Change,
+  comesWithPlan,
   findReplacedLayer,
   isBlock,
   kindOfOverride,
@@ -40,7 +41,7 @@ export interface KeyDiff {
   readonly conflict?: string | undefined;
 }
 
-interface LayerWrite extends Pick<Change, "kind" | "slot"> {
+interface LayerWrite extends Pick<Change, "kind" | "slot" | "withPlan"> {
   readonly value: OverrideDefinition | null;
 }
 
@@ -64,18 +65,24 @@ export function diffOverride(
 ): KeyDiff {
   const parts = splitOverride(item);
   const hasEnded = untilOf(item) <= nowMs;
-  const movesEnd = onlyMovesEnd([...layers.overrides, ...layers.plans], parts);
-  const context = { layers, by, hasEnded, movesEnd };
+  const allLayers = [...layers.overrides, ...layers.plans, ...layers.days];
 
   const diffs = parts.map((part): KeyDiff => {
+    const context = { layers, by, hasEnded, movesEnd: onlyMovesEnd(allLayers, parts, part) };
     if (isDayOnly(part)) {
       return { writes: hasEnded ? layers.days.map(remove) : assign(part, layers.days, context) };
     }
     if (!isPlanOnly(part)) return diffLimitsOrBlock(part, context);
+
+    const trial = findOtherAuthorsTrial(part, context);
+    if (trial !== undefined) return needsReview(describeChange(trial));
     return isPlanOnly(item) ? diffPlan(part, context) : diffPlanWithLimits(part, context);
   });
   const conflict = diffs.find((diff) => diff.conflict !== undefined)?.conflict;
-  return { writes: diffs.flatMap(({ writes }) => writes), conflict };
+  const writes = diffs
+    .flatMap((diff) => diff.writes)
+    .map((write) => ({ ...write, withPlan: comesWithPlan(write.value, item) }));
+  return { writes, conflict };
 }
 
 /**
@@ -112,12 +119,28 @@ function outlasts({ after }: Change, value: OverrideDefinition): boolean {
   return untilOf(after as OverrideDefinition) > untilOf(value);
 }
 
+function isStanding({ after }: Change): boolean {
+  return (after as OverrideDefinition).until === undefined;
+}
+
 function needsReview(origin: string): KeyDiff {
   return { writes: [], conflict: `${origin}. To replace it, review it and pass its revision` };
 }
 
 function remove({ kind, slot }: Change): LayerWrite {
   return { kind, slot, value: null };
+}
+
+/** Returns another author's temporary plan, if a new one would replace it without a review. */
+function findOtherAuthorsTrial(
+  value: OverrideDefinition,
+  { layers, by, hasEnded }: Context,
+): Change | undefined {
+  if (hasEnded || value.until === undefined || by.revision !== undefined) return undefined;
+
+  const replaced = findReplacedLayer(layers.plans, value, false);
+  if (replaced === undefined || isDeepStrictEqual(replaced.after, value)) return undefined;
+  return isReplaceableBy(replaced, by) ? undefined : replaced;
 }
 
 /** A plan alone also ends the author's own limits, unless they last longer. If it has ended, it counts as a removal. */
@@ -151,7 +174,11 @@ function assign(
   { layers, by, movesEnd }: Context,
 ): LayerWrite[] {
   const same = rivals.find(({ after }) => isDeepStrictEqual(after, value));
-  const replaced = same ?? findReplacedLayer(rivals, value, movesEnd);
+  // A standing plan goes below another author's trial of the same plan.
+  const candidates = rivals.filter(
+    (layer) => value.until !== undefined || isStanding(layer) || isReplaceableBy(layer, by),
+  );
+  const replaced = same ?? findReplacedLayer(candidates, value, movesEnd);
   const writes = rivals
     .filter((layer) => layer !== replaced && isReplaceableBy(layer, by) && !outlasts(layer, value))
     .map(remove);

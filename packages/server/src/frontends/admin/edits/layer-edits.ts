@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/internal/options";
 import {
   type Change,
+  comesWithPlan,
   findReplacedLayer,
   isSameSort,
   kindOfOverride,
@@ -53,13 +54,13 @@ export function buildLayerEdits(
   const newParts = parts.filter(
     (part) => replacesNamed(part) || !layers.some(({ after }) => isDeepStrictEqual(after, part)),
   );
-  const movesEnd = named === undefined && onlyMovesEnd(layers, parts);
 
   return (newParts.length > 0 ? newParts : parts).flatMap((value) => {
     const kind = kindOfOverride(value);
     const ofKind = layers.filter((layer) => layer.kind === kind);
+    const movesEnd = named === undefined && onlyMovesEnd(layers, parts, value);
     const replaced = findReplacedLayer(ofKind, value, movesEnd);
-    const edit = { ...target, kind, value };
+    const edit = { ...target, kind, value, withPlan: comesWithPlan(value, override) };
     if (!replacesNamed(value)) return { ...edit, slot: chooseSlot(ofKind, value, replaced) };
 
     // The name shows that the operator has seen this layer, as a revision does.
