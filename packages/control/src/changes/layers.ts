@@ -54,8 +54,8 @@ export function findReplacedLayer(
 }
 
 /**
- * Whether a request repeats what a key has, to give this part another end. A raise may also name the key's standing plan
- * or billing day. Those get its end only if one request has set them together with the raise.
+ * Whether a request repeats what a key has, to give this part another end. A raise may also name the key's standing
+ * plan or billing day. Those get its end only if one request has set them together with the raise.
  * @param layers all of the key.
  * @param parts all of the request.
  */

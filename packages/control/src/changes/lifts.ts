@@ -19,7 +19,7 @@ interface KeyInFile {
   readonly file: FilePolicy | undefined;
 }
 
-/** Returns the file's entry for a key, if it has a block. Code has none to lift, because it may set blocks at any time. */
+/** Returns the file's entry for a key, if it has a block. Blocks in an application's code cannot be lifted. */
 export function findBlockedEntry({ file, key }: KeyInFile): OverrideOptions | undefined {
   if (isFromApplication(file)) return undefined;
   const entry = file?.overrides.get(canonicalKey(key));
