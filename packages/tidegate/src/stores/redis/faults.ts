@@ -26,11 +26,14 @@ export function showsNotRun(cause: unknown): boolean {
   const isWriteRefused = /(^|: +-)(READONLY|MISCONF|OOM) /.test(reason);
   // If a command inside the script is not permitted, the error names the script, and others may have run before it.
   const isCallForbidden = /^NOPERM\b(?!.*\bscript\b)/.test(reason);
+  // A script reads the time before anything else.
+  const lacksTime = reason.includes("TIME failed");
   const hasNoConnection =
     /^(connect ECONNREFUSED|getaddrinfo|The client is (closed|offline)|Stream isn't writeable)/.test(
       reason,
     );
-  return wasNotRun(cause) || isRefused || isWriteRefused || isCallForbidden || hasNoConnection;
+  const isForbidden = isCallForbidden || lacksTime;
+  return wasNotRun(cause) || isRefused || isWriteRefused || isForbidden || hasNoConnection;
 }
 
 /**
