@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { freePort } from "tidegate-test-support/free-port";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { suiteScope } from "tidegate-test-support/suite-scope";
@@ -120,6 +121,16 @@ for (const [program, ...flags] of [["node"], ["bun"], ["deno", "run", ...PERMISS
     assert.deepEqual(JSON.parse(output), { library, decisions: ["store 1", "local 1", "local 0"] });
   });
 }
+
+test("in bun, each worker needs a gossip port of its own", async () => {
+  const [first, second] = [await freePort(), await freePort()];
+  const start = async (...ports: number[]) =>
+    JSON.parse(await run(bin("bun"), "workers.mjs", ...ports.map(String)));
+
+  assert.deepEqual(await start(first, second), ["listens", "listens"]);
+  const shared = await freePort();
+  assert.deepEqual(await start(shared, shared), ["listens", "wrong listen"]);
+});
 
 test("deno waits for a new SQLite store that another process is opening", async () => {
   const output = await run(bin("deno"), "run", "--allow-all", "busy-sqlite.mjs", "busy-counts");

@@ -9,6 +9,7 @@ import { invalid } from "../../../options/problem.ts";
 import { asTrustAnchors } from "../../../options/trust-anchors.ts";
 import { messageOf } from "../../../platform/message-of.ts";
 import { PeerListener, type PeerListenerOptions } from "./peer-listener.ts";
+import { lockPort } from "./port-lock.ts";
 import { MAX_REQUEST_BYTES } from "./protocol.ts";
 
 const MAX_CONNECTIONS = 4_096;
@@ -71,8 +72,14 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
   }
   await startListening(server, listen);
 
+  const address = server.address() as AddressInfo;
+  const unlock = await lockPort(address).catch((error) => {
+    stopListening(server);
+    throw toListenError(error);
+  });
+
   return {
-    port: (server.address() as AddressInfo).port,
+    port: address.port,
     setTls(renewed) {
       withTlsSettings(renewed, (settings) => {
         if (!(server instanceof SecureServer)) throw new Error("the transport has no TLS to renew");
@@ -80,8 +87,8 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
       });
     },
     close() {
-      server.close();
-      server.closeAllConnections();
+      stopListening(server);
+      unlock();
     },
   };
 }
@@ -97,11 +104,7 @@ function createPeerServer(tls: PeerTls | undefined, listener: RequestListener): 
 function startListening(server: Server, address: PeerAddress): Promise<void> {
   return new Promise((resolve, reject) => {
     // This listener is never removed, because a later error without a listener would end the process.
-    server.on("error", (error: NodeJS.ErrnoException) => {
-      const expected = `a free address of this machine: ${error.message}`;
-      const remedy = error.code === "EADDRINUSE" ? ONE_PORT_EACH : undefined;
-      reject(invalid({ path: ["listen"], expected, remedy }, "INVALID_OPTION", error));
-    });
+    server.on("error", (error) => reject(toListenError(error)));
 
     // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
     const bindTo = address.host === "::" ? { port: address.port } : address;
@@ -109,6 +112,17 @@ function startListening(server: Server, address: PeerAddress): Promise<void> {
     // counts to the others, and each would allow the whole limit.
     server.listen({ ...bindTo, exclusive: true }, resolve);
   });
+}
+
+function stopListening(server: Server): void {
+  server.close();
+  server.closeAllConnections();
+}
+
+function toListenError(error: NodeJS.ErrnoException): Error {
+  const expected = `a free address of this machine: ${error.message}`;
+  const remedy = error.code === "EADDRINUSE" ? ONE_PORT_EACH : undefined;
+  return invalid({ path: ["listen"], expected, remedy }, "INVALID_OPTION", error);
 }
 
 /** Passes the settings for mutual TLS to `use`. Only then does Node check them, so its errors count as the option's. */
