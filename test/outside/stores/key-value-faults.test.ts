@@ -139,7 +139,10 @@ function testMysql(): void {
       await server.crash();
       return { reason: /connection|ECONNRESET/i, repair: server.start };
     },
-    demoted: "**`usage` reads the replica until then**",
+    async demoted() {
+      await query("SET GLOBAL read_only = ON");
+      return { reason: /read-only.*primary/, repair: () => query("SET GLOBAL read_only = OFF") };
+    },
     stuck: "**a timeout, which names no transaction**",
   });
 }

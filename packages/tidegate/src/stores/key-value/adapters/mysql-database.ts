@@ -17,12 +17,18 @@ const IS_EXPIRED = "expires_at < UNIX_TIMESTAMP() AND LEFT(id, 9) = 'tidegate_'"
 const SWEEP_ROWS = 1_000;
 const SWEEP_SECONDS = 10;
 
+/** The values of `read_only` on a primary. In MariaDB 12, it is an enumeration. */
+const WRITABLE = ["0", "OFF"];
+
+const USE_PRIMARY = "the url must point to the primary";
 const REMEDIES: Readonly<Record<string, string>> = {
   ER_ACCESS_DENIED_ERROR: "check the user and the password in the url",
   ER_NO_DB_ERROR: "end the url with the name of a database",
-  ER_OPTION_PREVENTS_STATEMENT: "the url must point to the primary",
+  ER_OPTION_PREVENTS_STATEMENT: USE_PRIMARY,
   ER_DATA_TOO_LONG: "change the column to MEDIUMBLOB, or lower maxValueBytes",
 };
+
+type Row = [value: Uint8Array | null, readOnly: number | string];
 
 interface WriteSummary {
   readonly affectedRows: number;
@@ -55,7 +61,7 @@ export class MysqlDatabase implements BuiltInDatabase {
 
     const assignments = "value = ?, expires_at = UNIX_TIMESTAMP() + ?";
     this.#sql = {
-      select: `SELECT value FROM ${table} WHERE id = ?`,
+      select: `SELECT (SELECT value FROM ${table} WHERE id = ?), @@read_only`,
       insert: `INSERT ${table} SET ${assignments}, id = ?`,
       update: `UPDATE ${table} SET ${assignments} WHERE id = ? AND value = ?`,
       sweep: `DELETE FROM ${table} WHERE ${IS_EXPIRED} ORDER BY expires_at LIMIT ${SWEEP_ROWS}`,
@@ -63,8 +69,14 @@ export class MysqlDatabase implements BuiltInDatabase {
   }
 
   async get(key: string, signal?: AbortSignal): Promise<Entry | undefined> {
-    const [row] = (await this.#execute(this.#sql.select, [key], signal)) as unknown[][];
-    return row && { value: String(row[0]) };
+    const rows = (await this.#execute(this.#sql.select, [key], signal)) as [Row];
+    const [[value, readOnly]] = rows;
+    if (!WRITABLE.includes(String(readOnly))) {
+      // A former primary still answers reads, but its counts may be old.
+      this.#pool.condemnConnections();
+      throw new Error(`the server is read-only; ${USE_PRIMARY}`);
+    }
+    return value === null ? undefined : { value: String(value) };
   }
 
   async compareAndSet(key: string, change: Change, signal?: AbortSignal): Promise<Entry | false> {

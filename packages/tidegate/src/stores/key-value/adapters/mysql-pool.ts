@@ -81,7 +81,7 @@ export class MysqlPool {
       throw new Error("a write was not committed; turn autocommit on for the pool, or pass a url");
     } catch (error) {
       if (signal?.aborted || READ_ONLY_CODES.includes(asRecord(error).code)) {
-        this.#faults += 1;
+        this.condemnConnections();
         discard(connection);
       }
       throw error;
@@ -90,6 +90,11 @@ export class MysqlPool {
       // This does nothing to a connection that has left the pool.
       connection.release();
     }
+  }
+
+  /** Call it on a sign of a failover. Each connection that was used so far is closed instead of being used again. */
+  condemnConnections(): void {
+    this.#faults += 1;
   }
 
   close(): Promise<void> {
