@@ -98,3 +98,21 @@ test("a failed digest is sent again, and a message that arrives meanwhile is kep
 
   assert.deepEqual(sent, ["digest of a", "digest of a", "digest of b"]);
 });
+
+test("a message that waits for the provider does not count yet", async (t) => {
+  const sent: string[] = [];
+  const { limiter, notify } = startNode(t, {
+    redisStore: () => undefined,
+    send: async (_to: string, text: string) => sent.push(text),
+  });
+  const counted = async () =>
+    (await limiter.usage({ policy: "recipient", key: "ada" })).limits[0]!.used;
+  await limiter.block({ policy: "provider", key: "mail" }, "200ms");
+
+  const notified = notify("ada", "a");
+  await new Promise(setImmediate);
+  assert.equal(await counted(), sent.length);
+
+  await notified;
+  assert.deepEqual([await counted(), sent], [1, ["a"]]);
+});
