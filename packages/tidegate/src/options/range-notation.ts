@@ -42,11 +42,11 @@ export function isAddressRange(key: string): boolean {
   return parseRange(key) !== undefined;
 }
 
-/** Whether a key is written like a range of several clients, validly or not. An IPv6 client has a whole /64. */
-export function looksLikeWideRange(key: string): boolean {
+/** Whether a key is written like a range of several clients, validly or not. An IPv6 client has a whole prefix. */
+export function looksLikeWideRange(key: string, ipv6Prefix = 64): boolean {
   const range = key.includes("/") ? parseRange(key) : undefined;
   if (range === undefined) return OTHER_NOTATION.test(key);
-  return isIpv4(range.address) || range.length < 64;
+  return isIpv4(range.address) || range.length < ipv6Prefix;
 }
 
 /**

@@ -3,6 +3,7 @@
 //
 // The `key` of an override may be a pattern. There, "exact(a*)" stands for nothing but the key "a*".
 
+import { MIN_IPV6_PREFIX } from "../options/client-ip.ts";
 import { optionError } from "../options/options.ts";
 import { looksLikeWideRange } from "../options/range-notation.ts";
 
@@ -34,12 +35,12 @@ export function readKeyOrPattern(key: string | { readonly pattern: string }): st
   return markExact(key);
 }
 
-/** No caller has an IP range as its key, so a block of that name would stop nobody. */
+/** No caller has so wide a range as its key, so a block of that name would stop nobody. */
 export function rejectBlockOfRange(
   key: unknown,
   overrides: readonly { blocked?: boolean }[],
 ): void {
-  if (typeof key !== "string" || !looksLikeWideRange(key)) return;
+  if (typeof key !== "string" || !looksLikeWideRange(key, MIN_IPV6_PREFIX)) return;
   if (overrides.some((override) => override?.blocked)) {
     throw optionError("key", "passed as { pattern } to block an IP range", key);
   }

@@ -160,4 +160,8 @@ test("a plain key is never a pattern", () => {
 
   limiter.setOverride("api", "*", undefined);
   assert.equal(limitOf("*"), 2);
+
+  // With the option `ipv6Prefix: 56`, this is the key of one client.
+  limiter.setOverride("api", "2001:db8:1:100::/56", { blocked: true });
+  assert.equal(limitOf("2001:db8:1:100::/56"), 0);
 });

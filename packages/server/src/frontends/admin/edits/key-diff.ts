@@ -66,16 +66,20 @@ export function diffOverride(
   const parts = splitOverride(item);
   const hasEnded = untilOf(item) <= nowMs;
   const allLayers = [...layers.overrides, ...layers.plans, ...layers.days];
+  const contextOf = (part: OverrideDefinition): Context => {
+    return { layers, by, hasEnded, movesEnd: onlyMovesEnd(allLayers, parts, part) };
+  };
+
+  const plan = parts.find(isPlanOnly);
+  const trial = plan && findOtherAuthorsTrial(plan, contextOf(plan));
+  if (trial !== undefined) return needsReview(describeChange(trial));
 
   const diffs = parts.map((part): KeyDiff => {
-    const context = { layers, by, hasEnded, movesEnd: onlyMovesEnd(allLayers, parts, part) };
+    const context = contextOf(part);
     if (isDayOnly(part)) {
       return { writes: hasEnded ? layers.days.map(remove) : assign(part, layers.days, context) };
     }
     if (!isPlanOnly(part)) return diffLimitsOrBlock(part, context);
-
-    const trial = findOtherAuthorsTrial(part, context);
-    if (trial !== undefined) return needsReview(describeChange(trial));
     return isPlanOnly(item) ? diffPlan(part, context) : diffPlanWithLimits(part, context);
   });
   const conflict = diffs.find((diff) => diff.conflict !== undefined)?.conflict;
