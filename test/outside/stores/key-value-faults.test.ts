@@ -93,15 +93,21 @@ function testMysql(): void {
   const scope = suiteScope();
   let server: DatabaseServer;
   const query = (sql: string) => runSql(project.require, server.url, sql);
+  /** Other tests use the first server while this one is demoted. */
+  let former: DatabaseServer;
   beforeAll(async () => {
     server = await START_SERVER.mysql(project.require, scope);
+    former = await START_SERVER.mysql(project.require, scope);
   });
+
+  const setUpSite = (name: string) =>
+    `CREATE DATABASE ${name}; ${project.mysqlSchema(`${name}.tidegate_counts`)}
+      CREATE USER ${name} IDENTIFIED BY '${PASSWORD}';
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ${name}.* TO ${name}`;
 
   async function start(context: Scope) {
     const name = nextName();
-    await query(`CREATE DATABASE ${name}; ${project.mysqlSchema(`${name}.tidegate_counts`)}
-      CREATE USER ${name} IDENTIFIED BY '${PASSWORD}';
-      GRANT SELECT, INSERT, UPDATE, DELETE ON ${name}.* TO ${name}`);
+    await query(setUpSite(name));
     const optionsAt = (address: string) => ({
       url: `mysql://${name}:${PASSWORD}@${address}/${name}`,
     });
@@ -139,9 +145,11 @@ function testMysql(): void {
       await server.crash();
       return { reason: /connection|ECONNRESET/i, repair: server.start };
     },
-    async demoted() {
-      await query("SET GLOBAL read_only = ON");
-      return { reason: /read-only.*primary/, repair: () => query("SET GLOBAL read_only = OFF") };
+    async demoted({ name, proxy }) {
+      await runSql(project.require, former.url, `${setUpSite(name)}; SET GLOBAL read_only = ON`);
+      proxy.leadTo(former.port);
+      proxy.disconnect();
+      return { reason: /read-only.*primary/, repair: () => proxy.leadTo(server.port) };
     },
     stuck: "**a timeout, which names no transaction**",
   });
