@@ -329,7 +329,7 @@ test("a batch replaces another author's temporary plan only with a revision", as
   assert.partialDeepStrictEqual(result, { changed: 0, conflicts: [{ key: "a" }] });
   assert.equal(await node.limitOf("a"), 9);
 
-  const withLimits = [{ ...set[0]!, limits: [bucket(20)] }];
+  const withLimits = [{ ...set[0]!, limits: bucket(20) }];
   const unchanged = await node.batch({ set: withLimits, author: "billing" });
   assert.partialDeepStrictEqual(unchanged, { changed: 0, conflicts: [{ key: "a" }] });
 
