@@ -18,7 +18,7 @@ import type { OnStoreFailure, PolicyOptions } from "../../../policy/policy-optio
 import { identityOf, type Store, unwrapStore } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../../../runtime/misuse.ts";
-import { lastKey, registerCounts } from "../visit.ts";
+import { lastKey } from "../visit.ts";
 import { COMMON_OPTIONS } from "./settings.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */
@@ -88,7 +88,6 @@ export function toLongForm<Options extends AnyShortForm>(
   const limiter = withoutPolicyPath(() =>
     createLimiter<string>({ singleton, store, maxBytes, telemetry, policies }),
   );
-  if (store !== undefined) registerCounts(limiter, identifyByUrl(store) ?? store, policy);
 
   return { ...middlewareOptions, limiter, policy };
 }
@@ -99,19 +98,13 @@ export function toLongForm<Options extends AnyShortForm>(
  * We therefore reuse only the limiter of a server with the same URL and prefix, where the count is shared anyway.
  */
 function nameForDevServer(policy: string, store: Store): string | undefined {
-  const identity = isDevServer() ? identifyByUrl(store) : undefined;
-  // Warnings show the name, and a URL may have a password.
-  return identity && `limitRequests:${policy}:${sha256(identity).slice(0, 8)}`;
-}
-
-/** Returns the same string for stores that open a connection with the same options; undefined for other stores. */
-function identifyByUrl(store: Store): string | undefined {
-  if (!unwrapStore(store).isShared) return undefined;
+  if (!isDevServer() || !unwrapStore(store).isShared) return undefined;
 
   const identity = identityOf(store);
   const { url, config } = JSON.parse(identity);
   const opensConnection = url !== undefined || config !== undefined;
-  return opensConnection ? identity : undefined;
+  // Warnings show the name, and a URL may have a password.
+  return opensConnection ? `limitRequests:${policy}:${sha256(identity).slice(0, 8)}` : undefined;
 }
 
 /** Adds the limiter and the policy from toLongForm() to the middleware that was made with them. */

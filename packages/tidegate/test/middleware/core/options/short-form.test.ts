@@ -261,55 +261,6 @@ it("limitRequests sends the warnings of its store to onWarning", async () => {
   assert.match(await warned.promise, /^TIDEGATE_STORE_/);
 });
 
-describe("two limitRequests on one request", () => {
-  /** Returns the status of three requests, and the keys that the second limit has reported. */
-  async function sendThrough(t: TestContext, first: object, second: object) {
-    // In an outage, the tests of this file share their counts by name.
-    const name = randomUUID();
-    const common = { limit: 2, window: "1h", name, key: () => "ada", onWarning() {} };
-    const outer = forExpress.limitRequests({ ...common, ...first });
-    const inner = forExpress.limitRequests({ ...common, ...second });
-    for (const { limiter } of [outer, inner]) t.onTestFinished(() => limiter.close());
-
-    const keys: unknown[] = [];
-    const application = express().use(outer, inner, (req, res) => {
-      keys.push(inner.keyOf(req));
-      res.end();
-    });
-    const server = await listen(application.set("env", "test"));
-    t.onTestFinished(() => server.close());
-    const send = async () => (await get(server)).status;
-    return { statuses: [await send(), await send(), await send()], keys };
-  }
-
-  it("count it once if they have the same name and store", async (t) => {
-    const store = memoryStore();
-    const expected = { statuses: [200, 200, 429], keys: ["ada", "ada"] };
-    assert.deepEqual(await sendThrough(t, { store }, { store }), expected);
-
-    const byUrl = () => ({ store: redisStore({ url: UNREACHABLE_URL }) });
-    assert.deepEqual(await sendThrough(t, byUrl(), byUrl()), expected);
-  });
-
-  it("each count it if they have another name or store", async (t) => {
-    const store = memoryStore();
-    for (const [first, second] of [
-      [{ store }, { store, name: "login" }],
-      [{ store: memoryStore() }, { store: memoryStore() }],
-      [{}, {}],
-    ] as const) {
-      const { statuses } = await sendThrough(t, first, { ...second, limit: 1 });
-      assert.deepEqual(statuses, [200, 429, 429]);
-    }
-  });
-
-  it("fail it if they give one count different limits", async (t) => {
-    const store = memoryStore();
-    const { statuses } = await sendThrough(t, { store, limit: 9 }, { store });
-    assert.deepEqual(statuses, [500, 500, 500]);
-  });
-});
-
 it("limitRequests passes its timeout on to its policy", async () => {
   for (const { timeout, expectedMs } of [
     { timeout: undefined, expectedMs: 250 },
