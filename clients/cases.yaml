@@ -1105,22 +1105,6 @@ cases:
     - { check: { policy: billed, cost: 7, id: repeated }, expect: { allowed: true, source: local } }
     - { usage: { requests: [{ policy: billed }, { policy: many }] }, expect: { 0.limits.1.used: 310, 1.limits.0.used: 1 } }
 
-  a list that the fallback has served counts once if it is retried under its id:
-    - open: { url: [counted] }
-    - { ping: {}, expect: {} }
-    - service: refuse
-    - check: &retried
-        requests: [{ policy: many }, { policy: model, cost: { tokens: 20 } }, { policy: billed, cost: 3 }]
-        id: list
-      expect: { allowed: true, source: fallback }
-    - { check: { requests: [{ policy: billed, cost: 7 }], id: short }, expect: { allowed: true, source: fallback } }
-    - service: mend
-    - { usage: { policy: billed }, eventually: true, expect: { limits.1.used: 10 } }
-    - { check: *retried, expect: { allowed: true, source: local } }
-    - { check: { requests: [{ policy: billed, cost: 7 }], id: short }, expect: { allowed: true, source: local } }
-    - usage: { requests: [{ policy: many }, { policy: model }, { policy: billed }] }
-      expect: { 0.limits.0.used: 1, 1.limits.0.used: 1, 1.limits.1.used: 20, 2.limits.1.used: 10 }
-
   a reset in an outage refunds only the units that the client has seen:
     - open: { url: [counted] }
     - { check: { policy: billed, cost: 500 }, expect: { allowed: true } }

@@ -92,22 +92,13 @@ func (f *fallback) owe(call decisionCall, served []*backlog.Sum) *openReservatio
 		id, ttl := call.idAndTTL()
 		return f.reporter.open.open(id, ttl, served)
 	}
-
-	// As one sum, a list gets the record that its retry looks for. The backlog would drop a sum without units.
-	id, _ := call.idAndTTL()
-	if id != "" && len(counted) > 1 && len(counted) == len(served) && !counted[0].Amounts.IsZero() {
-		body := keyBody(call.requests[0])
-		body.Others = call.body().Requests[1:]
-		f.reporter.owe(newSum(body, counted[0].Amounts, id))
-		return nil
-	}
 	for _, sum := range counted {
 		f.reporter.owe(*sum)
 	}
 	return nil
 }
 
-// idOfSum returns the ID for the units of a request. Under that of its call, the service expects a whole check.
+// idOfSum returns the ID for the units of a request. Under that of its call, the service expects a single check.
 func (call decisionCall) idOfSum(index int) string {
 	id, _ := call.idAndTTL()
 	if id != "" && (call.method == methodReserve || len(call.requests) > 1) {

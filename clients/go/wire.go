@@ -77,7 +77,6 @@ type callBody struct {
 	Waiter       *waiterHint    `json:"waiter,omitempty"`       // reserve
 	AwaitsPermit bool           `json:"awaitsPermit,omitempty"` // reserve
 	IsReset      bool           `json:"reset,omitempty"`        // a sum of report
-	Others       []callBody     `json:"others,omitempty"`       // a sum of report
 	ResetOptions                // reset
 }
 

@@ -27,7 +27,7 @@ var slots = [...]time.Duration{time.Second, time.Minute, 15 * time.Minute, 24 * 
 
 // A Sum is units of one key.
 type Sum struct {
-	Request  string // JSON of the fields that choose its key and its limits, and of "reset" and "others"
+	Request  string // JSON of the fields that choose its key and its limits, and of "reset"
 	ID       string // under which the service may know the same call; optional
 	Amounts  Amounts
 	ServedAt time.Time

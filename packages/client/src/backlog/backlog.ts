@@ -20,7 +20,7 @@ const MAX_REPORT_SUMS = 256;
 const MAX_REPORT_BYTES = 400_000;
 
 interface Sum {
-  /** JSON of the fields that choose its key and its limits, and of `reset` and `others`. */
+  /** JSON of the fields that choose its key and its limits, and of `reset`. */
   readonly request: string;
   readonly id: string | undefined;
   readonly amounts: Amounts;
@@ -44,11 +44,9 @@ export interface OwedUnits {
   readonly id?: string | undefined;
   /** Whether a refund stands for a reset. */
   readonly reset?: true;
-  /** If `request` is the first of a list under `id`: the other requests. */
-  readonly others?: readonly CheckRequest[];
 }
 
-/** Returns the id of a request that is owed apart from its call. Under the call's id, the service expects a check. */
+/** Returns the id of one request of a list or a reservation. Under the call's own id, the service expects a check. */
 export function idOfPart(id: string | undefined, index: number): string | undefined {
   return id && `${id}#${index}`;
 }
@@ -73,11 +71,11 @@ export class Backlog {
   }
 
   /** Returns false if there was no room for the units. */
-  add({ request, amounts, servedAtMs = this.nowMs(), id, reset, others }: OwedUnits): boolean {
+  add({ request, amounts, servedAtMs = this.nowMs(), id, reset }: OwedUnits): boolean {
     if (isZero(amounts)) return true;
 
     const sum = {
-      request: JSON.stringify({ ...keyBody(request), reset, others }),
+      request: JSON.stringify({ ...keyBody(request), reset }),
       id,
       amounts,
       servedAtMs,

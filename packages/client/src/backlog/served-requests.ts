@@ -2,7 +2,7 @@
 
 import { type CheckRequest, type Decision, isCounted } from "tidegate";
 import { LOST, type Sequel } from "../remote-call.ts";
-import { amountsOf, isZero, negate } from "./amounts.ts";
+import { amountsOf, negate } from "./amounts.ts";
 import { idOfPart, type OwedUnits } from "./backlog.ts";
 
 /** Returns the requests that the fallback has counted, at their positions in the call. */
@@ -26,13 +26,6 @@ export function findOwedForCheck(
   if (ofService === LOST) return [];
 
   const served = findServed(requests, ofFallback);
-  if (id !== undefined && ofFallback.parts && served.every(Boolean) && !ofService?.allowed) {
-    // As one sum, a list gets the record that its retry looks for. The backlog would drop a sum without units.
-    const [request, ...others] = requests as [CheckRequest, ...CheckRequest[]];
-    const amounts = amountsOf(request);
-    if (!isZero(amounts)) return [{ request, amounts, id, others }];
-  }
-
   return requests.flatMap((request, index) => {
     const part = ofService?.parts?.[index] ?? ofService;
     const isCharged = ofService?.allowed && part !== undefined && isCounted(part) && !part.shadow;

@@ -3,12 +3,7 @@
 
 import { hash } from "node:crypto";
 import type { KeyRequest, Limiter } from "tidegate";
-import {
-  MAX_ID_LENGTH,
-  MAX_LIST_REQUESTS,
-  MAX_UNITS,
-  requestError,
-} from "tidegate/internal/options";
+import { MAX_ID_LENGTH, MAX_UNITS, requestError } from "tidegate/internal/options";
 import { applyOwed, contextOf } from "tidegate/internal/service";
 import * as v from "valibot";
 import type { Access } from "../access/access.ts";
@@ -16,7 +11,7 @@ import type { Caller, Permission } from "../access/caller.ts";
 import { about, count, flag, listOf, optionalOf, resource, text } from "../base/json-schemas.ts";
 import { toProblemError } from "../base/problem.ts";
 import { boundedList, callId, costByUnit } from "./request-fields.ts";
-import { keyRequest, plainRequest } from "./requests.ts";
+import { keyRequest } from "./requests.ts";
 
 export const MAX_SUMS = 256;
 /** Older units would change a period that has been billed long ago. */
@@ -43,10 +38,6 @@ const sum = resource("Sum", {
   id: optionalOf(
     callId,
     "If the sum is one check or refund with an id: that id, so that a retry of the call counts only once.",
-  ),
-  others: optionalOf(
-    boundedList(plainRequest, MAX_LIST_REQUESTS, "requests"),
-    "If the sum is the first request of a list that was checked with an id: the other requests of that list.",
   ),
 });
 
@@ -82,15 +73,9 @@ export async function report(
   const rejected: ReportResult["rejected"][number][] = [];
   async function apply([index, sum]: [number, Sum]): Promise<void> {
     try {
-      const others = sum.others?.map(toSum) ?? [];
-      for (const member of [sum, ...others]) {
-        validateSum(member);
-        if (others.length > 0 && isRefund(member)) {
-          throw requestError("cost", "at least 0 in a list", Math.min(...amountsOf(member)));
-        }
-        authorize(access, caller, member);
-      }
-      await applySum(limiter, `${reportId} ${index}`, sum, others);
+      validateSum(sum);
+      authorize(access, caller, sum);
+      await applySum(limiter, `${reportId} ${index}`, sum);
     } catch (error) {
       const { status, detail } = toProblemError(error, rethrow).details;
       if (status >= 500) throw error;
@@ -132,25 +117,14 @@ function authorize(access: Access, caller: Caller, sum: Sum): void {
   for (const permission of needed) access.require(caller, permission, policy);
 }
 
-async function applySum(limiter: Limiter, sumId: string, sum: Sum, others: Sum[]): Promise<void> {
-  const { ageMs = 0, id, reset } = sum;
-  // A client may add a suffix to an id, which can make it too long for any call to repeat.
-  const idOfCall = id !== undefined && id.length <= MAX_ID_LENGTH ? id : undefined;
-  const item = { ...toOwed(limiter, sum), others: others.map((other) => toOwed(limiter, other)) };
-  await applyOwed(limiter, sumId, [{ ...item, ageMs, id: idOfCall, isReset: reset }]);
-}
-
-function toOwed(limiter: Limiter, sum: Sum) {
-  const { cost = 0, costByUnit = {}, ageMs, id, reset, others, ...written } = sum;
+async function applySum(limiter: Limiter, sumId: string, sum: Sum): Promise<void> {
+  const { cost = 0, costByUnit = {}, ageMs = 0, id, reset, ...written } = sum;
+  const request = withoutRemovedPlan(limiter, written);
   const byUnit = new Map(Object.entries(costByUnit));
   const unitsOf = (unit = NO_UNIT) => cost + (byUnit.get(unit) ?? 0);
-  return { request: withoutRemovedPlan(limiter, written), unitsOf };
-}
-
-/** Returns the units that a check of this request takes. */
-function toSum({ cost = 1, ...request }: v.InferOutput<typeof plainRequest>): Sum {
-  if (typeof cost === "number") return { ...request, cost };
-  return { ...request, costByUnit: { ...cost, [NO_UNIT]: 1 } };
+  // A client adds a suffix to the id of a list, which may make it too long for any call to repeat.
+  const idOfCall = id !== undefined && id.length <= MAX_ID_LENGTH ? id : undefined;
+  await applyOwed(limiter, sumId, [{ request, unitsOf, ageMs, id: idOfCall, isReset: reset }]);
 }
 
 /** A reload may have removed the plan during the outage. The policy's own limits then count the units. */

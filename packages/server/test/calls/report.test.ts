@@ -106,22 +106,6 @@ test("a refund with an id counts once beside the call itself", async (t) => {
   assert.equal(await used(), 3);
 });
 
-test("each request of a list needs its permissions, or none of them counts", async (t) => {
-  const { report, used } = await start(t);
-  const list = (other: object, cost = 1) => ({ ...API, cost, id: "list", others: [other] });
-
-  const rejected = await report("shop", [
-    list(AI),
-    list({ ...API, key: "bob", plan: "pro" }),
-    list({ ...API, key: "bob", cost: -1 }),
-    list({ ...API, key: "bob" }, -1),
-    list({ ...API, cost: 2 }),
-  ]);
-
-  assert.deepEqual(Object.keys(rejected), ["0", "1", "2", "3"]);
-  assert.deepEqual([await used(), await used(AI)], [3, 0]);
-});
-
 test("gRPC has the same call", async (t) => {
   const { url, service } = await serve(t);
   const grpc = createGrpcClient(service.addresses.grpc.port);
@@ -130,14 +114,13 @@ test("gRPC has the same call", async (t) => {
     { ...AI, cost: 50, cost_by_unit: { tokens: -20 }, age_ms: 2_000 },
     { ...AI, cost: -5 },
     { policy: "removed", key: "ada", cost: 1 },
-    { ...API, cost: 1, id: "list", others: [{ ...AI, cost_by_unit: { tokens: 10 } }] },
   ];
 
   await grpc.call("Report", { id: "first", sums });
   const response = await grpc.call("Report", { id: "first", sums });
 
   assert.partialDeepStrictEqual(response, { rejected: [{ index: 2 }] });
-  assert.equal((await connect(t, { url }).usage(AI)).limits[0]!.used, 35);
+  assert.equal((await connect(t, { url }).usage(AI)).limits[0]!.used, 25);
 });
 
 test("reported units reach a threshold", async () => {

@@ -32,7 +32,7 @@ class Sum:
     """Units of one key."""
 
     request: str
-    """JSON of the fields that choose its key and its limits, and of `reset` and `others`."""
+    """JSON of the fields that choose its key and its limits, and of `reset`."""
     amounts: Amounts
     served_at: float
     """On the wall clock, which goes on while a process is suspended."""
@@ -40,18 +40,10 @@ class Sum:
     """The id under which the service may know the same call."""
 
     @classmethod
-    def of(
-        cls,
-        request: Json,
-        amounts: Amounts,
-        id: str | None = None,
-        *,
-        is_reset: bool = False,
-        others: list[Json] | None = None,
-    ) -> Self:
-        """Return units that are served now. A refund may stand for a reset, and a check for a list with `others`."""
+    def of(cls, request: Json, amounts: Amounts, id: str | None = None, *, is_reset: bool = False) -> Self:
+        """Return units that are served now. A refund may stand for a reset."""
         fields = {name: request[name] for name in KEY_FIELDS if name in request}
-        return cls(json.dumps(fields | without_none(reset=is_reset or None, others=others)), amounts, time.time(), id)
+        return cls(json.dumps(fields | without_none(reset=is_reset or None)), amounts, time.time(), id)
 
     @property
     def size(self) -> int:

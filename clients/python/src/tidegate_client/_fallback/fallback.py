@@ -74,7 +74,7 @@ class Fallback:
             return decision
 
         if method != "reserve":
-            for owed in _list_sums_of_check(body, served):
+            for owed in filter(None, served):
                 self.reporter.owe(owed)
         elif any(served):
             name = body.get("id", hold)
@@ -171,20 +171,11 @@ class Fallback:
 
 
 def _to_sum(method: str, body: Json, index: int, request: Json) -> Sum:
-    """Under the id of a call, the service expects a whole check. So a request that is owed apart has its own."""
+    """Under the id of a call, the service expects a single check. So each request of another call has its own."""
     id = body.get("id")
     if id and (method == "reserve" or "requests" in body):
         id = f"{id}#{index}"
     return Sum.of(request, Amounts.of(cost_of(request)), id)
-
-
-def _list_sums_of_check(body: Json, served: list[Sum | None]) -> list[Sum]:
-    """As one sum, a list gets the record that its retry looks for. The backlog would drop a sum without units."""
-    sums = list(filter(None, served))
-    if body.get("id") and "requests" in body and all(served) and sums[0].amounts:
-        first, *others = body["requests"]
-        return [Sum.of(first, sums[0].amounts, body["id"], others=others)]
-    return sums
 
 
 def _decide_uncounted(request: Json, rules: Rules, *, is_overload: bool) -> Decision | None:

@@ -51,7 +51,7 @@ export function peekParts(parts: readonly CallPart[]): Awaitable<CallPart[]> {
   return awaitAll(parts.map(peek));
 }
 
-export function byPolicyAndKey(a: Part, b: Part): number {
+function byPolicyAndKey(a: Part, b: Part): number {
   if (a.policy.name !== b.policy.name) return a.policy.name < b.policy.name ? -1 : 1;
   return a.key < b.key ? -1 : 1;
 }

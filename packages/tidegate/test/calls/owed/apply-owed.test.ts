@@ -13,8 +13,8 @@ function item(units: number, fields: Partial<OwedItem> = {}): OwedItem {
   return { request: ada, unitsOf: () => units, ageMs: 0, ...fields };
 }
 
-async function usedOf(limiter: Limiter, key: string = ada.key): Promise<number[]> {
-  return (await limiter.usage({ ...ada, key })).limits.map(({ used }) => used);
+async function usedOf(limiter: Limiter): Promise<number[]> {
+  return (await limiter.usage(ada)).limits.map(({ used }) => used);
 }
 
 /** Each starts a limiter, and returns it with a function that ends its outage. */
@@ -68,22 +68,6 @@ for (const [name, start] of Object.entries(STARTS)) {
 
     await applyOwed(limiter, "next", [item(3, { id: "first" })]);
     assert.deepEqual(await usedOf(limiter), [15, 15]);
-  });
-
-  test(`${name}: a list with its caller's id counts once, before or after its retry`, async () => {
-    const { limiter, recover } = await start();
-    const zoe = { ...ada, key: "zoe" };
-    const list = [zoe, { ...ada, cost: 2 }, { ...ada, cost: 3 }];
-    const listed = (id: string) => item(1, { request: zoe, others: [item(2), item(3)], id });
-
-    await limiter.check(list, { id: "first" });
-    await applyOwed(limiter, "batch", [listed("first"), listed("second")]);
-    await applyOwed(limiter, "batch", [listed("first"), listed("second")]);
-    await recover();
-    assert.equal((await limiter.check(list, { id: "second" })).allowed, true);
-
-    assert.deepEqual(await usedOf(limiter), [10, 10]);
-    assert.deepEqual(await usedOf(limiter, "zoe"), [2, 2]);
   });
 }
 
