@@ -202,7 +202,9 @@ describe.for(Object.entries(RELEASES))("the data of %s", { tags: "release" }, ([
       await writeChanges(former);
       await writeGrant(former);
       // A summary is text for people, which may change.
-      const changes = (await former.changes()).map(({ summary: _, ...fields }) => fields);
+      const changes = (await former.changes()).map(
+        ({ summary, afterSummary, ...fields }) => fields,
+      );
       await former.drain();
 
       const next = await startNext(builds.next);
