@@ -59,7 +59,7 @@ test("no peek frees a caller of CL.THROTTLE, and explain shows the limit of its 
 
   assert.match(
     await runCli("explain", "cell", "bob"),
-    /The next request would be denied: .*0 of 3 left.*\(burst of 3, refilled at 1\/d\)/s,
+    /Over its limit as of its last request: .*0 of 3 left.*\(burst of 3, refilled at 1\/d\)/s,
   );
 
   // The other peeks show the 3 used units under the limit of the policy: 97 of 100 are left.

@@ -95,11 +95,14 @@ inEveryWorld("blockFor", (world) => {
     assert.equal(await isBlocked(limiter), true);
   });
 
-  /** Takes 99 units at once, and one 2 s later. A minute after the middle, the estimate still counts 50 of them. */
+  /** Takes 99 units in a moment, and one 2 s later. A minute after the middle, the estimate still counts 50 of them. */
   async function leaveHalfOfASpan(limiter: Limiter) {
     await passIntoNextMinute(1_000);
-    await countAllowed(limiter, 99);
-    await world.pass(2_000);
+    // So many units in the very first instant would close their span.
+    await countAllowed(limiter, 1);
+    await world.pass(1);
+    await countAllowed(limiter, 98);
+    await world.pass(1_999);
     await countAllowed(limiter, 1);
     await world.pass(MINUTE_MS - 1_000);
   }

@@ -1,6 +1,6 @@
 // Adds the features of a request to a scenario: units, plans, overrides, permits and settlements.
 //
-// Every request gets a cost in the unit "tokens". If the scenario has a backend, requests take time, so they can hold
+// A limit on tokens gives each request such a cost. If the scenario has a backend, requests take time, so they can hold
 // permits and be settled for what they used. Recorded seeds depend on the order of all draws.
 
 import { concurrency, type Limit, tokenBucket } from "tidegate";
@@ -29,10 +29,12 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
   const pro = [tokenBucket(drawBucket())];
   const overridingLimit = tokenBucket(drawBucket());
 
+  const hasTokens = addedLimits.some(({ unit }) => unit === "tokens");
+  const toCost = (tokens: number) => (hasTokens ? { tokens } : 1);
   const traffic = scenario.traffic.map((stream) => ({
     ...stream,
-    cost: { tokens: random.between(1, 20) },
-    ...(hasBackend && { used: { tokens: random.between(0, 30) } }),
+    cost: toCost(random.between(1, 20)),
+    ...(hasBackend && { used: toCost(random.between(0, 30)) }),
     ...(chance(random) < 0.3 && { plan: "pro" }),
   }));
   const overriddenKeys = maybe(0.5, "user:2");
