@@ -386,6 +386,8 @@ cases:
     - schedule: { job: first, policy: api }
     - schedule: { job: late, policy: api, maxWaitMs: 60000 }
     - { job: { job: late }, eventually: true, expect: { allowed: false } }
+    # One more round trip, so that no denial of these jobs is still on its way during the reset.
+    - { peek: { policy: api }, expect: { allowed: false } }
     - reset: { policy: api }
     - schedule: { job: next, policy: api, maxWaitMs: 60000 }
     - { job: { job: next }, eventually: true, expect: { allowed: true } }
