@@ -67,14 +67,16 @@ test("300,000 customers start, and one more leaves the service as it was", SLOW,
 
 test("76,000 customers can be compared, reloaded with a record, and billed", SLOW, async (t) => {
   const overridesFile = writeTemporary("customers.csv", customers(76_000));
-  const service = await serve(t, HEAP_MIB, configure({ overridesFile }));
+  const month = (limit: number) => [{ algorithm: "calendar-window", limit, per: "month" }];
+  const quotas = { limits: month(10), plans: { pro: month(100), team: month(200) } };
+  const service = await serve(t, HEAP_MIB, configure({ ...quotas, overridesFile }));
   const ask = (...args: string[]) => run(HEAP_MIB, [...args, "--url", service.url]);
 
   const next = writeTemporary("next.csv", customers(76_000, "team"));
   const diff = await ask(
     "config",
     "diff",
-    writeTemporary("next.yaml", configure({ overridesFile: next })),
+    writeTemporary("next.yaml", configure({ ...quotas, overridesFile: next })),
   );
   assert.match(diff.stdout + diff.stderr, /76,000 keys change their plan/);
 
@@ -95,6 +97,7 @@ test("76,000 customers can be compared, reloaded with a record, and billed", SLO
     RELOAD_MS,
   );
 
+  await service.chargeCustomers(76_000);
   const usage = await ask("usage", "api", "--json");
   assert.equal(JSON.parse(usage.stdout).rows.length, 76_000);
 

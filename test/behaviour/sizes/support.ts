@@ -59,6 +59,14 @@ export async function serve(context: Scope, heapMib: number, yaml: string) {
       const to = `http://127.0.0.1:${service.httpPort}/v1/check`;
       return (await send("POST", to, { policy, key })).limit;
     },
+    /** Charges one unit to each of the first `count` customers. */
+    async chargeCustomers(count: number) {
+      const to = `http://127.0.0.1:${service.httpPort}/v1/check-each`;
+      for (let first = 0; first < count; first += 100) {
+        const requests = repeat(100, (index) => ({ policy: "api", key: keyOf(first + index) }));
+        await send("POST", to, { requests });
+      }
+    },
     /** Sets overrides until it has `max`, or the service rejects them. */
     async fill(max: number, create: (index: number) => object) {
       for (let accepted = 0; accepted < max; accepted += 1_000) {

@@ -62,13 +62,19 @@ function readLimit(written: Limit): ModelLimit {
   };
 }
 
-/** The limits of a request. For an unlimited or blocked key, they are those without the override. */
+/** The limits of a request. An unlimited key has those without its override, and a blocked key those without a block. */
 export function limitsOf(
   policy: PolicyOptions,
   request: Request,
   nowMs: number,
 ): { limits: ModelLimit[]; override: OverrideOptions | undefined } {
   const override = findOverride(policy, request.key, nowMs);
+  if (override?.blocked) {
+    const overrides = policy.overrides!.filter(({ blocked }) => !blocked);
+    const below = limitsOf({ ...policy, overrides }, request, nowMs);
+    return { limits: below.override?.unlimited ? [] : below.limits, override };
+  }
+
   const planOf = (plan: string | undefined) => policy.plans?.[plan ?? ""];
   const base = planOf(override?.plan) ?? request.limits ?? planOf(request.plan) ?? policy.limits;
   if (override?.only) return { limits: (override.limits ?? []).map(readLimit), override };
