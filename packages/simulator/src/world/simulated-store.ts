@@ -24,6 +24,13 @@ export interface SimulatedStoreOptions {
   readonly failovers: readonly { readonly keptUs: number }[];
 }
 
+/** A refund that could not name its units, and so gave back those that were taken last. */
+export interface Refund {
+  readonly counter: string;
+  readonly units: number;
+  readonly atUs: number;
+}
+
 /** The server that a planned failover promotes. */
 interface Standby {
   /** It receives the writes up to this time. */
@@ -44,6 +51,7 @@ export class SimulatedStore {
   keyUpdates = 0;
   /** By counter, the units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
+  readonly refunds: Refund[] = [];
   /** Whether the Lua scripts are cached. A new server lacks them, until a connection sends their text. */
   hasScripts = true;
 

@@ -11,6 +11,7 @@ import {
   type Command,
   CountFeed,
   markNotRun,
+  nameOfPart,
   type Outcome,
   type Part,
   partsOf,
@@ -94,6 +95,10 @@ function executeCommand(store: SimulatedStore, command: Command): Outcome {
     ({ memory }) => memory.run(command),
     ({ done }) => (command.kind === "take" && done ? command.parts : []),
   );
+  if (command.kind === "give" && command.takenAt === Number.POSITIVE_INFINITY) {
+    const { part } = command;
+    store.refunds.push({ counter: nameOfPart(part), units: part.cost, atUs: store.time.nowUs });
+  }
   const decisions = outcome.decisions.map((decision) => fromStore(decision!));
   return { ...outcome, decision: fromStore(outcome.decision), decisions };
 }
