@@ -106,8 +106,8 @@ test("76,000 customers can be compared, reloaded with a record, and billed", SLO
   assert.match(tooMany.stderr, /the 1,000,000 lines of .* are too many/);
 
   writeFileSync(keys, repeat(280_000, keyOf).join("\n"));
-  const tooLong = await ask("usage", "api", "--keys", keys, "--json");
-  assert.match(tooLong.stderr, /the usage of 280,000 keys is too long/);
+  const ofKeys = await ask("usage", "api", "--keys", keys, "--json");
+  assert.equal(JSON.parse(ofKeys.stdout).rows.length, 280_000);
 });
 
 const YAML_FILES = {
