@@ -110,3 +110,24 @@ test("a damaged key does not open the circuit, however often it is read", async 
   assert.ok(!node.warnings.some(({ code }) => code === "TIDEGATE_STORE_UNAVAILABLE"));
   assert.equal((await node.check({ policy: "api", key: "bob" })).source, "store");
 });
+
+test("a charge counts once if a shedding database does not confirm it", {
+  tags: "long",
+}, async () => {
+  const map = createMapDatabase();
+  const database = {
+    isShedding: true,
+    get: (key: string) => map.get(key),
+    async compareAndSet(...change: Parameters<KeyValueDatabase["compareAndSet"]>) {
+      const written = await map.compareAndSet(...change);
+      return database.isShedding ? new Promise<never>(() => {}) : written;
+    },
+  };
+  const node = openNode(database, { ...POLICY, onStoreFailure: "local" });
+
+  await node.check({ ...REQUEST, cost: 7 }, { chargeDenied: true });
+  database.isShedding = false;
+
+  const usage = await eventually(() => node.usage(REQUEST));
+  assert.equal(usage.limits[0]!.used, 7);
+});

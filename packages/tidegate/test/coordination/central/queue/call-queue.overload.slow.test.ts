@@ -244,6 +244,20 @@ test("a cost that is reported afterwards is charged although its key is flooded"
   assert.equal((await charged).remaining, FLOOD_LIMIT - 700);
 });
 
+test("costs that are reported afterwards all reach the store, even if they are shed", async () => {
+  const { limiter, advanceMs } = createPaced({ onStoreFailure: "local" });
+  const request = { policy: "api", key: "a" };
+
+  const answers = range(3_000).map(() => limiter.check(request, { chargeDenied: true }));
+  await advanceMs(10_000);
+  const fromStore = (await Promise.all(answers)).filter(({ source }) => source === "store");
+  assert.ok(fromStore.length < 2_000, `the store has answered ${fromStore.length}`);
+
+  const usage = limiter.usage(request);
+  await advanceMs(TIMEOUT_MS);
+  assert.equal((await usage).limits[0]!.used, 3_000);
+});
+
 test("a refund that is shed rejects, and names the overload", async () => {
   const { limiter, advanceMs } = createPaced();
   const refunds = Promise.all(range(2_000).map(() => limiter.refund({ policy: "api", key: "a" })));
