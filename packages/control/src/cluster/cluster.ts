@@ -119,6 +119,9 @@ export interface Cluster {
 /** Interval at which a node reads the primary. */
 export const POLL_MS = 250;
 
+/** Owed units that are older no longer matter: this is longer than any period lasts and is then kept. */
+export const MAX_DEBT_AGE_MS = 826 * 86_400_000;
+
 /** Returns the cluster of a node without Redis and peers. */
 export function singleNode({ replica }: OwnNode): Cluster {
   return {

@@ -6,14 +6,18 @@
 
 import { sleep, type Timers } from "../base/timers.ts";
 import type { AdminKeyspace } from "./admin-keyspace.ts";
-import { type OwnNode, type Payers, type PeerAnswers, POLL_MS } from "./cluster.ts";
+import {
+  MAX_DEBT_AGE_MS,
+  type OwnNode,
+  type Payers,
+  type PeerAnswers,
+  POLL_MS,
+} from "./cluster.ts";
 import { HEARTBEAT, LIST_PAYERS, REMOVE_NODES, WATCH_NODES } from "./lua/scripts.ts";
 
 const HEARTBEAT_EVERY_MS = 10_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
-/** Longer than any period lasts and is then kept. */
-const PAYER_TTL_MS = 826 * 86_400_000;
 const BOTH_LISTS = ["nodes", "payers"];
 
 /** After a call of reports(), all nodes store their reports for this long. */
@@ -56,7 +60,7 @@ export class NodeList implements Payers {
     const heartbeatEveryMs = isWatched ? REPORT_EVERY_MS : HEARTBEAT_EVERY_MS;
     if (!this.#hasLeft && nowMs - this.#heartbeatAtMs >= heartbeatEveryMs) {
       this.#heartbeatAtMs = nowMs;
-      const asPayer = owesSinceMs === undefined ? [] : [PAYER_TTL_MS, owesSinceMs() ?? ""];
+      const asPayer = owesSinceMs === undefined ? [] : [MAX_DEBT_AGE_MS, owesSinceMs() ?? ""];
       this.#nodeNames = await keyspace.runScript(HEARTBEAT, BOTH_LISTS, [
         name,
         NODE_TTL_MS,

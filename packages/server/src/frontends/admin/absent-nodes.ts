@@ -8,7 +8,7 @@ import type { NodeReport } from "../../node/cluster/member.ts";
 import { collectReports } from "../../node/reports/status.ts";
 import type { ServiceStatus } from "../../node/reports/status-resources.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
-import type { AdminCall } from "./admin-call.ts";
+import { type AdminCall, requirePermissionForAll } from "./admin-call.ts";
 import { MAX_NAMED_NODES } from "./edits/request-bodies.ts";
 import { getStatus } from "./status-route.ts";
 
@@ -37,13 +37,8 @@ export async function forgetNodes(
   call: AdminCall & { readonly by: object },
   { nodes }: { readonly nodes: readonly string[] },
 ): Promise<ServiceStatus> {
-  const { caller, node, by } = call;
-  if (!caller.may("admin")) {
-    throw new ProblemError(
-      "forbidden",
-      `${caller.name} lacks the permission "admin" for all policies.`,
-    );
-  }
+  const { node, by } = call;
+  requirePermissionForAll(call);
 
   const absent = await listAbsentNodes(node, (await collectReports(node)).reports);
   const wrong = nodes.find((given) => !absent.some(({ name }) => name === given));

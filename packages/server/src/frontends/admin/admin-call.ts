@@ -28,6 +28,15 @@ export function requirePermission({ caller, permission }: AdminCall, policy: str
   );
 }
 
+/** @throws ProblemError if the caller lacks the permission of the call for any policy. */
+export function requirePermissionForAll({ caller, permission }: AdminCall): void {
+  if (caller.may(permission)) return;
+  throw new ProblemError(
+    "forbidden",
+    `${caller.name} lacks the permission "${permission}" for all policies.`,
+  );
+}
+
 /** @throws ProblemError if the caller lacks the permission, or the policy does not exist. */
 export function findPolicy(call: AdminCall, name: string) {
   requirePermission(call, name);

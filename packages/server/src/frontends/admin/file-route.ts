@@ -5,21 +5,15 @@
 
 import { defineOverride } from "tidegate-control";
 import { inSlices, type Steps, toIso } from "tidegate-control/base";
-import { ProblemError } from "../../base/problem.ts";
 import { readRunTimeState } from "../../node/changes/compare-files.ts";
 import type { Control } from "../../node/changes/control.ts";
-import { type AdminCall, sharedNowMs } from "./admin-call.ts";
+import { type AdminCall, requirePermissionForAll, sharedNowMs } from "./admin-call.ts";
 import { Output } from "./output.ts";
 
 export async function getFile(call: AdminCall): Promise<Buffer> {
-  const { caller, node } = call;
+  const { node } = call;
   // A policy that the caller may not see would look like a new one.
-  if (!caller.may("read")) {
-    throw new ProblemError(
-      "forbidden",
-      `${caller.name} lacks the permission "read" for all policies.`,
-    );
-  }
+  requirePermissionForAll(call);
   return inSlices(writePolicies(node.control, sharedNowMs(call)), node.timers);
 }
 

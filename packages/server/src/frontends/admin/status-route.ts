@@ -1,8 +1,7 @@
 // The routes that answer with the status of the deployment.
 
-import { ProblemError } from "../../base/problem.ts";
 import type { BlockList, ServiceStatus } from "../../node/reports/status-resources.ts";
-import { type AdminCall, listReadablePolicies } from "./admin-call.ts";
+import { type AdminCall, listReadablePolicies, requirePermissionForAll } from "./admin-call.ts";
 
 const HIDDEN_PROBLEM = "the configuration has a problem; an admin of all policies can read it";
 
@@ -40,12 +39,8 @@ export async function listBlocks(call: AdminCall): Promise<BlockList> {
 export async function copyChanges(
   call: AdminCall & { readonly by: object },
 ): Promise<ServiceStatus> {
-  const { caller, node, by } = call;
-  if (!caller.may("admin"))
-    throw new ProblemError(
-      "forbidden",
-      `${caller.name} lacks the permission "admin" for all policies.`,
-    );
+  const { node, by } = call;
+  requirePermissionForAll(call);
 
   await node.control.changes.copyToPrimary();
   node.logger.info(by, "copied the changes of this node to Redis");

@@ -15,6 +15,7 @@ import {
   type SavedDebt,
   saveDebt,
 } from "tidegate/internal/service";
+import { MAX_DEBT_AGE_MS } from "tidegate-control";
 import { inSlices, type Logger, mapSteps, type Timers, toMs } from "tidegate-control/base";
 import { nodeFoldersIn } from "../data-settings.ts";
 import type { Database } from "../database/database.ts";
@@ -22,8 +23,6 @@ import type { Database } from "../database/database.ts";
 /** The row of the table `meta`. */
 const ROW = "backlog";
 const SAVE_EVERY_MS = 2_000;
-/** Longer than any period lasts and is then kept. It bounds the wait for a policy that never returns. */
-const MAX_AGE_MS = 826 * 86_400_000;
 
 interface BacklogParts {
   readonly limiter: Limiter;
@@ -89,7 +88,7 @@ export class SavedBacklog {
   }
 
   #add(entries: readonly SavedDebt[]): void {
-    const oldestUs = 1_000 * (toMs(this.#parts.timers.timestamp()) - MAX_AGE_MS);
+    const oldestUs = 1_000 * (toMs(this.#parts.timers.timestamp()) - MAX_DEBT_AGE_MS);
     this.#unplaced = [...this.#unplaced, ...entries.filter(({ since }) => since > oldestUs)];
     this.#place();
     this.#parts.logger.info({ entries: entries.length }, "restored the backlog of an outage");
