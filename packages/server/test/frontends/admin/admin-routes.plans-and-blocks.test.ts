@@ -275,6 +275,32 @@ describe("a deployed export", () => {
     assert.match(await exportOf(node), /key: a, .*capacity: 7.*capacity: 20.*only: true/);
   });
 
+  test.for([
+    { key: "ab" },
+    { key: "ab*" },
+    { key: "ab", for: "1h" },
+    { key: "ab", billingDay: 15 },
+    { key: "ab", plan: "pro" },
+  ])("gives an empty service the same limits for %j under `only`", async (raise, context) => {
+    const named = (name: string, capacity: number) => ({ ...bucket(capacity)[0], name });
+    const node = await start(context, {
+      limits: [named("x", 1), named("y", 2), named("z", 3)],
+      plans: { pro: [named("x", 5), named("y", 50), named("z", 500)] },
+      overrides: [{ key: "a*", only: true, limits: [named("x", 7), named("y", 8)] }],
+    });
+    await node.override({ ...raise, limits: [named("y", 20)] });
+    const empty = await start(context);
+    await deploy(empty, await exportOf(node));
+
+    for (const service of [node, empty]) {
+      const { limits } = await service.explain({ policy: "api", key: "ab" });
+      assert.deepEqual(
+        limits.map(({ limit }) => limit),
+        "plan" in raise ? [5, 20, 500] : [7, 20],
+      );
+    }
+  });
+
   describe("with two limits", () => {
     const named = (name: string, capacity: number) => ({ ...bucket(capacity)[0], name });
     const policy = {
