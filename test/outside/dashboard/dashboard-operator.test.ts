@@ -197,7 +197,10 @@ test("the downloaded file has a key's block, limits, plan and billing day", SLOW
 
   // A later file blocks the key again.
   await deploy(yaml.replace(", blocked: true", ""));
-  await eventually(async () => assert.match((await admin().changes())[0]!.reason, /out of date/));
+  await eventually(async () => {
+    const lifts = (await admin().changes()).filter(({ kind }) => kind === "lift");
+    assert.match(lifts[0]!.reason, /out of date/);
+  });
   await deploy(yaml);
   await expect({ ada: 0 });
 });

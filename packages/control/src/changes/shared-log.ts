@@ -130,6 +130,22 @@ export class SharedLog implements LogReplica {
     });
   }
 
+  /**
+   * Like update(), for changes that must not wait for the primary. If that does not take them, they go into this copy
+   * and its file, and a later sync passes them on.
+   */
+  async updateOrKeep(propose: ProposeChanges): Promise<void> {
+    try {
+      await this.update(propose);
+    } catch (error) {
+      if (!(error instanceof NotStoredError)) throw error;
+      await this.#withPrimary(async () => {
+        await this.#local.add(await inSlices(propose(this.log), this.#options.timers));
+        await this.#local.save();
+      });
+    }
+  }
+
   /** Merges this copy with that in Redis, whichever deployment it belongs to. */
   async copyToPrimary(): Promise<void> {
     const merge = () => this.guard.whileVouchedFor(() => this.#syncPrimary());

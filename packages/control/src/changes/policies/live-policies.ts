@@ -24,7 +24,7 @@ import {
   type PublishedPolicy,
 } from "../file-policies.ts";
 import { HeapBudget } from "../heap-budget.ts";
-import { findBlockedEntry, findLift, markLiftIfSpent } from "../lifts.ts";
+import { findBlockedEntry, findLift, findSpentLift, type SpentLift } from "../lifts.ts";
 import type { KeyForm, KeyHasher, PolicyRules } from "../policy-rules.ts";
 import type { Problems } from "../problems.ts";
 import { US_PER_MS } from "./key-overrides.ts";
@@ -158,6 +158,13 @@ export class LivePolicies {
     return { blocked: false, ...(until !== undefined && { until }) };
   }
 
+  /** Returns the lift of a target's key, if it is spent. */
+  findSpentLift({ policy, key }: ChangeTarget): SpentLift | undefined {
+    if (key === undefined) return undefined;
+    const times = { loadedAt: this.#loadedAt, nowMs: this.#clock.nowMs() };
+    return findSpentLift(this.#options.log, this.#keyInFile(policy, key), times);
+  }
+
   #keyInFile(policy: string, key: string) {
     return { policy, key, file: this.#table.fileOf(policy) };
   }
@@ -206,12 +213,7 @@ export class LivePolicies {
 
   /** Brings the policies up to date with the log, for these targets. */
   apply(targets: readonly ChangeTarget[]): Promise<unknown> {
-    return this.#queue.run(this.#applyTargets(targets));
-  }
-
-  *#applyTargets(targets: readonly ChangeTarget[]): Steps {
-    yield* this.#markSpentLifts(targets);
-    yield* this.#updater.applyTargets(targets);
+    return this.#queue.run(this.#updater.applyTargets(targets));
   }
 
   /**
@@ -219,27 +221,10 @@ export class LivePolicies {
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
   async setFile(configuration: PolicyFile, rules: PolicyRules): Promise<string[]> {
-    const changed = await this.#queue.run(this.#reload(configuration, rules));
+    const changed = await this.#queue.run(this.#updater.reload(configuration.policies, rules));
     this.sources = configuration.sources;
+    this.#loadedAt = this.#options.log.nextTime(this.#clock.nowMs());
     return changed ?? [];
-  }
-
-  *#reload({ policies }: PolicyFile, rules: PolicyRules): Steps<string[]> {
-    const { log } = this.#options;
-    const changed = yield* this.#updater.reload(policies, rules);
-    this.#loadedAt = log.nextTime(this.#clock.nowMs());
-    // The caller must go on without a pause, because its frontends may still use a policy that is gone now.
-    atOnce(this.#markSpentLifts(log.changes.filter(({ kind }) => kind === "lift")));
-    return changed;
-  }
-
-  *#markSpentLifts(targets: readonly ChangeTarget[]): Steps {
-    const times = { loadedAt: this.#loadedAt, nowMs: this.#clock.nowMs() };
-    for (const { kind, policy, key } of targets) {
-      if (kind !== "lift" && kind !== "override") continue;
-      markLiftIfSpent(this.#options.log, this.#keyInFile(policy, key!), times);
-      yield;
-    }
   }
 
   /**

@@ -33,6 +33,13 @@ interface ReloadPlan {
   readonly changed: string[];
 }
 
+interface PolicyVersions {
+  readonly name: string;
+  /** As in the new file. */
+  readonly options: PolicyOptions | undefined;
+  readonly old: FilePolicy | undefined;
+}
+
 /** @throws TidegateError INVALID_OPTION if the file does not fit the running service. */
 export function* planReload(context: BuildContext, reload: Reload): Steps<ReloadPlan> {
   const { policies, current, defaultPolicy } = reload;
@@ -60,7 +67,11 @@ function* planPolicy(
   const { policies, rules, current } = reload;
   const oldBuild = current.get(name);
   const options = Object.hasOwn(policies, name) ? policies[name] : undefined;
-  const { definition, isChanged } = yield* indexAndCompare(name, options, oldBuild?.file, rules);
+  const { definition, isChanged } = yield* indexAndCompare(
+    context,
+    { name, options, old: oldBuild?.file },
+    rules,
+  );
 
   if (!isChanged && oldBuild?.policy !== undefined) {
     const canStay = yield* oldBuild.canStayUnder(rules);
@@ -85,9 +96,8 @@ function checkRemoval(name: string, { rules, defaultCoordination }: Reload): voi
 
 /** Returns the definition of a policy after the reload, or undefined if it has none, and whether that is a change. */
 function* indexAndCompare(
-  name: string,
-  options: PolicyOptions | undefined,
-  old: FilePolicy | undefined,
+  { log, nowMs }: BuildContext,
+  { name, options, old }: PolicyVersions,
   { hashers }: PolicyRules,
 ): Steps<{ definition: FilePolicy | undefined; isChanged: boolean }> {
   const wasPublished = old?.published !== undefined;
@@ -97,5 +107,7 @@ function* indexAndCompare(
   }
 
   const definition = yield* indexPolicy(name, options, hashers?.get(name));
-  return { definition, isChanged: wasPublished || definition.digest !== old?.digest };
+  const isChanged = wasPublished || definition.digest !== old?.digest;
+  const loadedAt = isChanged ? log.nextTime(nowMs()) : old.loadedAt;
+  return { definition: { ...definition, loadedAt }, isChanged };
 }

@@ -63,6 +63,7 @@ export function showChange(log: ChangeLog, change: Change): ChangeEntry {
     blocksAll,
     inherits,
     withPlan,
+    graceUntil,
     slot,
     limit,
     previous,

@@ -1,7 +1,6 @@
 // Only an unblock lifts a block in the configuration file. A blocked key has the limit 0.
 
 import assert from "node:assert/strict";
-import { eventually } from "tidegate-test-support/eventually";
 import { describe, type TestContext, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
@@ -53,13 +52,7 @@ describe("an unblock of a key that the file blocks", () => {
       const settings = { ports: TEST_CONFIGURATION.ports, policies };
       await node.service.reload({ configuration: await createConfiguration(settings) });
     }
-    const waitForRemoval = () =>
-      eventually(async () => {
-        node.timers.advance(1_000);
-        const lifts = (await node.changes()).filter(({ kind }) => kind === "lift");
-        assert.equal(lifts[0]!.reason, "the unblock is out of date");
-      });
-    return { ...node, unblock, deploy, waitForRemoval, lift: await unblock() };
+    return { ...node, unblock, deploy, lift: await unblock() };
   }
 
   test("is listed, and can be undone or removed", async (context) => {
@@ -110,13 +103,12 @@ describe("an unblock of a key that the file blocks", () => {
     assert.equal(await node.limitOf("a"), 5);
   });
 
-  test("does not lift the same block in a later file, even before the log has its removal", async (context) => {
+  test("does not lift the same block in a later file", async (context) => {
     const node = await startAndUnblock(context);
     await node.deploy({ key: "a", plan: "pro" });
     await node.deploy(BLOCKED);
     assert.equal(await node.limitOf("a"), 0);
 
-    await node.waitForRemoval();
     await node.unblock();
     assert.equal(await node.limitOf("a"), 5);
   });
@@ -128,6 +120,7 @@ describe("an unblock of a key that the file blocks", () => {
 
     await node.call("DELETE", "/policies/api/overrides", { key: "a" });
     assert.equal(await node.limitOf("a"), 0);
-    await node.waitForRemoval();
+    const lifts = (await node.changes()).filter(({ kind }) => kind === "lift");
+    assert.equal(lifts[0]!.reason, "the unblock is out of date");
   });
 });
