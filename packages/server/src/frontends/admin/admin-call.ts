@@ -28,7 +28,7 @@ export function requirePermission({ caller, permission }: AdminCall, policy: str
   );
 }
 
-/** @throws ProblemError if the caller lacks the permission of the call for any policy. */
+/** @throws ProblemError if the caller does not have the permission of the call for all policies. */
 export function requirePermissionForAll({ caller, permission }: AdminCall): void {
   if (caller.may(permission)) return;
   throw new ProblemError(
