@@ -10,6 +10,7 @@ import { packPackages } from "tidegate-test-support/packed";
 import { Terminal } from "tidegate-test-support/terminal";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
+import { DRIVERS } from "../stores/key-value-project.ts";
 
 const URL_ON_PAGES = "https://HOST/OWNER/tidegate.git";
 const library = JSON.parse(read("packages/tidegate/package.json"));
@@ -89,10 +90,12 @@ describe("an install from the git URL", { tags: "release" }, () => {
     assert.equal(await origin.run("find . -name '*.tgz'"), "");
   });
 
-  // This comes after the test of the installed packages, because it adds frameworks for the entry points.
+  // This comes after the test of the installed packages, because it adds frameworks and drivers.
   test("has each entry point with its types, for import and for require", async () => {
     await application.run(`mkdir -p node_modules/@types
-      for name in @nestjs @grpc pg rxjs @types/node; do ln -s "${ROOT}node_modules/$name" node_modules/$name; done`);
+      for name in @nestjs @grpc pg rxjs @types/node; do ln -s "${ROOT}node_modules/$name" node_modules/$name; done
+      npm install --prefix drivers ${DRIVERS.mysql} ${DRIVERS.mongodb} ${DRIVERS.dynamodb}
+      for name in mysql2 mongodb @aws-sdk; do ln -s "$PWD/drivers/node_modules/$name" node_modules/$name; done`);
     const entryPoints = Object.keys(library.exports)
       .filter((subpath) => subpath !== "./package.json")
       .map((subpath) => subpath.replace(".", "tidegate"));

@@ -62,7 +62,7 @@ function readLimit(written: Limit): ModelLimit {
   };
 }
 
-/** The limits of a request. An unlimited key has those without its override, and a blocked key those without a block. */
+/** The limits of a request. An unlimited key has those without its override, and a blocked one those below it. */
 export function limitsOf(
   policy: PolicyOptions,
   request: Request,
