@@ -56,6 +56,13 @@ export function memoryFull(policy: string): Warning {
   return { code: "TIDEGATE_MEMORY_FULL", message };
 }
 
+export const RECORDS_FULL: Warning = {
+  code: "TIDEGATE_MEMORY_FULL",
+  message:
+    "Memory is full of request ids and open reservations, so some are dropped early: a retry is charged again, or " +
+    "an estimate stays charged. Raise maxBytes (maxMemory in the service), or shorten idTtl.",
+};
+
 /** Emits a process warning of type "TidegateWarning". Outside Node, writes it to the console. */
 export function emitWarning({ code, message }: Warning): void {
   const node = IS_NODE ? globalThis.process : undefined;

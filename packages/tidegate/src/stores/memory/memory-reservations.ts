@@ -48,6 +48,7 @@ export class MemoryReservations {
       if (record.status === "settled") continue;
 
       record.settle();
+      this.#records.regroup(record);
       this.#changeHolds(reservation, "remove", now);
       // A late settlement may be repeated too.
       if (record.expiresAt <= now) record.restartTtl(now);

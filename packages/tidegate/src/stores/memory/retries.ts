@@ -53,6 +53,15 @@ export class Retries {
     return earlier;
   }
 
+  /** Marks a take as rolled back, if it has a record. Its retries are denied until `deniedUntil` at most. */
+  undo(first: Part, id: string, deniedUntil: number, now: number): void {
+    const record = this.find(first, id, now);
+    if (record === undefined) return;
+
+    record.undo(deniedUntil);
+    this.#records.regroup(record);
+  }
+
   /** Any part of a settlement may be the first of its take, so each gets the tombstone. A record stays as it is. */
   leaveTombstones(parts: readonly Part[], id: string, tombstone: Tombstone, now: number): void {
     for (const part of parts) {

@@ -2,12 +2,14 @@
 
 import type { Listeners } from "../../ports/listeners.ts";
 import { withoutUnit } from "../../ports/parts.ts";
-import { emitWarning, memoryFull } from "../../runtime/warnings.ts";
+import type { Warning } from "../../ports/telemetry.ts";
+import { emitWarning, memoryFull, RECORDS_FULL } from "../../runtime/warnings.ts";
 import type { RoomListener } from "./tables/key-space.ts";
 
 export class RoomReporter implements RoomListener {
   readonly #listeners: Listeners;
-  #hasWarned = false;
+  #hasWarnedOfOverflow = false;
+  #hasWarnedOfRecords = false;
 
   constructor(listeners: Listeners) {
     this.#listeners = listeners;
@@ -29,13 +31,24 @@ export class RoomReporter implements RoomListener {
     }
 
     const isCounted = telemetries.some(({ count }) => count !== undefined);
-    if (isCounted || this.#hasWarned) return;
-    this.#hasWarned = true;
+    if (isCounted || this.#hasWarnedOfOverflow) return;
+    this.#hasWarnedOfOverflow = true;
+    this.#warn(memoryFull(policy));
+  }
 
+  /** Warns once that a request id or an open reservation was dropped before its end. */
+  lostRecord(): void {
+    if (this.#hasWarnedOfRecords) return;
+    this.#hasWarnedOfRecords = true;
+    this.#warn(RECORDS_FULL);
+  }
+
+  #warn(warning: Warning): void {
+    const telemetries = this.#listeners.all;
     for (const telemetry of telemetries) {
-      telemetry.onWarning?.(memoryFull(policy));
+      telemetry.onWarning?.(warning);
     }
     const hasHook = telemetries.some(({ onWarning }) => onWarning !== undefined);
-    if (!hasHook) emitWarning(memoryFull(policy));
+    if (!hasHook) emitWarning(warning);
   }
 }

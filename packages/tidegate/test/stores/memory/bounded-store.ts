@@ -14,7 +14,9 @@ export function createBounded(
   const clock = createManualClock();
   const store = new InMemory({ clock, maxBytes, random: createSeededRandom(1) });
   const counters = { evicted: 0, overflowed: 0 };
+  const warningCodes: string[] = [];
   const telemetry: InternalTelemetry = {
+    onWarning: ({ code }) => warningCodes.push(code),
     count(name: string) {
       if (name === "memory_evictions") counters.evicted += 1;
       if (name === "memory_overflow") counters.overflowed += 1;
@@ -24,6 +26,7 @@ export function createBounded(
     ...createTestLimiter(policies, { clock, store: wrapStore(store), telemetry }),
     store,
     counters,
+    warningCodes,
   };
 }
 

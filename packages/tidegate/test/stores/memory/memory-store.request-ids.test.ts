@@ -1,5 +1,5 @@
 // The memory store keeps a record of each reservation and of each check with an id, so that a repetition is not charged
-// again. Records may take half of `maxBytes`. If that is full, the oldest ones are dropped.
+// again. Records may take half of `maxBytes`. If that is full, expired and finished ones are dropped first.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -12,10 +12,11 @@ const ANN = { policy: "api", key: "a" };
 
 function setUp({ roomForRecords }: { roomForRecords: number }) {
   const maxBytes = 2 * roomForRecords * RECORD_BYTES;
-  const { limiter } = createBounded({ api: { limits: hourly(LIMIT) } }, { maxBytes });
+  const bounded = createBounded({ api: { limits: hourly(LIMIT) } }, { maxBytes });
+  const { limiter } = bounded;
   const checkId = (id: number) => limiter.check(ANN, { id: `${id}` });
   return {
-    limiter,
+    ...bounded,
     checkId,
     async checkIds({ from, below }: { from: number; below: number }) {
       for (let id = from; id < below; id += 1) await checkId(id);
@@ -24,14 +25,16 @@ function setUp({ roomForRecords }: { roomForRecords: number }) {
   };
 }
 
-test("if there is no room, the oldest id is charged again, and the oldest reservation stays charged", async () => {
+test("if there is no room, the record that ends first is dropped, with one warning", async () => {
   const estimate = 50;
   // Ten records fit, even if some are a little longer.
-  const { limiter, checkId, checkIds, used } = setUp({ roomForRecords: 10.5 });
-  const reservation = await limiter.reserve({ ...ANN, cost: estimate }, { id: "reservation" });
+  const { limiter, checkId, checkIds, used, warningCodes } = setUp({ roomForRecords: 10.5 });
+  const options = { id: "reservation", ttl: "30s" } as const;
+  const reservation = await limiter.reserve({ ...ANN, cost: estimate }, options);
   await checkIds({ from: 0, below: 9 });
   await checkId(0);
   assert.equal(await used(), estimate + 9, "all ten are remembered");
+  assert.deepEqual(warningCodes, []);
 
   await checkId(9);
   await checkId(0);
@@ -42,6 +45,38 @@ test("if there is no room, the oldest id is charged again, and the oldest reserv
   await checkIds({ from: 10, below: 20 });
   await checkId(0);
   assert.equal(await used(), estimate + 20 + 1, "the id 0 has been dropped, and is charged again");
+  assert.deepEqual(warningCodes, ["TIDEGATE_MEMORY_FULL"]);
+});
+
+test("settled reservations and denials make room for an open reservation and an id, without a warning", async () => {
+  const { limiter, checkId, used, warningCodes } = setUp({ roomForRecords: 10.5 });
+  const open = await limiter.reserve({ ...ANN, cost: 50 });
+  await checkId(0);
+
+  for (let round = 0; round < 30; round += 1) {
+    await limiter.settle(await limiter.reserve({ ...ANN, cost: 5 }), 0);
+    const denial = await limiter.check({ ...ANN, cost: LIMIT }, { id: `denied-${round}` });
+    assert.equal(denial.allowed, false);
+  }
+
+  await checkId(0);
+  assert.equal((await limiter.settle(open, 7)).settled, true);
+  assert.equal(await used(), 7 + 1);
+  assert.deepEqual(warningCodes, []);
+});
+
+test("expired ids and abandoned reservations make room for an older open one, without a warning", async () => {
+  const { limiter, clock, checkIds, warningCodes } = setUp({ roomForRecords: 10.5 });
+  for (let count = 0; count < 3; count += 1) await limiter.reserve(ANN, { ttl: "1s" });
+  const open = await limiter.reserve({ ...ANN, cost: 50 }, { ttl: "30m" });
+
+  for (let from = 0; from < 40; from += 8) {
+    clock.advanceMs(61_000);
+    await checkIds({ from, below: from + 8 });
+  }
+
+  assert.equal((await limiter.settle(open, 7)).settled, true);
+  assert.deepEqual(warningCodes, []);
 });
 
 test("an id for several keys takes more room than one for a single key", async () => {

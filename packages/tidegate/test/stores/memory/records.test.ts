@@ -57,6 +57,26 @@ test("a larger record takes the room of several", () => {
   assert.notEqual(records.find("heaviest", 0), undefined);
 });
 
+test("a record can change its group at any position", () => {
+  const names = ["first", "middle", "last"];
+  for (const finished of names) {
+    let losses = 0;
+    const records = new Records<TestRecord>({ maxBytes: 3, sweeps: true }, () => (losses += 1));
+    for (const name of names) records.set({ ...record(name, 10), group: "reservation" }, 0);
+    records.regroup(Object.assign(records.find(finished, 0)!, { group: "finished" }));
+
+    records.set(record("a", 20), 0);
+    assert.deepEqual([records.find(finished, 0), records.size, losses], [undefined, 3, 0]);
+
+    for (const name of ["b", "c"]) records.set(record(name, 20), 0);
+    assert.deepEqual(
+      [...records.values()].map(({ name }) => name),
+      ["a", "b", "c"],
+    );
+    assert.equal(losses, 2);
+  }
+});
+
 /** The reference: the same rules on a plain list, with the oldest record first. */
 class RecordList {
   records: TestRecord[] = [];
