@@ -194,6 +194,11 @@ function testMongodb(): void {
     ...COMMON_CAUSES,
     down: refuse,
     frozenProcess: refuse,
+    // The driver's heartbeat times out at about the moment when the circuit opens, so either may give the reason.
+    frozen: async (site) => ({
+      ...(await COMMON_CAUSES.frozen(site)),
+      reason: /no answer|<monitor> .* timed out/,
+    }),
     async password({ updateUser }) {
       await updateUser({ pwd: "another" });
       return { reason: /Authentication failed/, repair: () => updateUser({ pwd: PASSWORD }) };
