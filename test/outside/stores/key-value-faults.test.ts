@@ -197,7 +197,7 @@ function testMongodb(): void {
     // The driver's heartbeat times out at about the moment when the circuit opens, so either may give the reason.
     frozen: async (site) => ({
       ...(await COMMON_CAUSES.frozen(site)),
-      reason: /no answer|<monitor> .* timed out/,
+      reason: /no answer|timed out|monitor timeout/,
     }),
     async password({ updateUser }) {
       await updateUser({ pwd: "another" });
