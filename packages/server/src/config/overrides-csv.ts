@@ -1,7 +1,14 @@
 // The file of `overridesFile`: a header line, and a row for each key with its plan and its billing day.
 
 import type { OverrideOptions } from "tidegate";
-import { isDayOnly, isPlanOnly, markExact, ownCopy, show } from "tidegate/internal/options";
+import {
+  isDayOnly,
+  isPlanOnly,
+  markExact,
+  ownCopy,
+  show,
+  unmarkExact,
+} from "tidegate/internal/options";
 import { toIso } from "tidegate-control/base";
 import { isRoundedNumber } from "tidegate-schema";
 import { isNull, type Row } from "tidegate-schema/table";
@@ -32,10 +39,10 @@ export function writeCsvHeader({ hasBillingDay }: CsvLayout): string {
 
 /** Whether an override can be a row, which both a spreadsheet and readCsvRows() take for what it is. */
 export function fitsCsv(override: OverrideOptions): boolean {
-  const { key } = override;
+  const key = unmarkExact(override.key);
   if (!isPlanOnly(override) && !isDayOnly(override)) return false;
-  // A row has no pattern, and one that looks so may be rejected.
-  if (markExact(key) !== key) return false;
+  // A row has no pattern.
+  if (markExact(key) !== override.key) return false;
 
   // UTF-8 cannot encode half of a surrogate pair.
   return key.isWellFormed() && !looksLikeFormula(key) && !isRoundedNumber(key);
@@ -44,7 +51,7 @@ export function fitsCsv(override: OverrideOptions): boolean {
 /** The override must pass `fitsCsv`. */
 export function writeCsvRow(override: OverrideOptions, { hasBillingDay }: CsvLayout): string {
   const { key, plan, until = "", billingDay } = override;
-  const cells = [key, plan, typeof until === "number" ? toIso(until) : until.trim()];
+  const cells = [unmarkExact(key), plan, typeof until === "number" ? toIso(until) : until.trim()];
   return writeCsvLine(hasBillingDay ? [...cells, billingDay] : cells);
 }
 

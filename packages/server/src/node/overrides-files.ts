@@ -6,7 +6,6 @@ import {
   describeProblem,
   didYouMean,
   isMarkedExact,
-  isWiderThanAnyCaller,
   ownCopy,
   show,
   unmarkExact,
@@ -43,12 +42,6 @@ export function appendOverrideRows(
     if (row.plan !== undefined && !Object.hasOwn(plans, row.plan)) {
       problems.push(describeUnknownPlan(row.plan, name, Object.keys(plans)));
     }
-    if (needsPattern(row, plans)) {
-      problems.push(
-        `key ${show(unmarkExact(row.key))} would match only itself in this file: move the row to the overrides of ` +
-          `the policy ${name}`,
-      );
-    }
     return problems.length > 0 ? problems : list.tryToAdd(override, line);
   }
 
@@ -74,18 +67,6 @@ export function appendOverrideRows(
 
   loading.csvRows.set(name, list.positions);
   return list.overrides;
-}
-
-/**
- * Whether a row would miss its purpose as one key: no caller has the name of a wide IP range, and a plan with a limit
- * of 0 is a block. Any other "a*" passes, because a customer's name must not hold up the whole file.
- */
-function needsPattern({ key, plan }: CsvRow, plans: NonNullable<PolicyOptions["plans"]>): boolean {
-  if (!isMarkedExact(key)) return false;
-  if (isWiderThanAnyCaller(unmarkExact(key))) return true;
-
-  const limits = plan !== undefined && Object.hasOwn(plans, plan) ? plans[plan]! : [];
-  return limits.some((limit) => "limit" in limit && limit.limit === 0 && limit.unit === undefined);
 }
 
 /** Reports the problems of one file with their lines, up to MAX_PROBLEMS. */

@@ -47,38 +47,18 @@ test("the example of the documentation has two customers", async () => {
   );
 });
 
-test("a row is never a pattern or a range, and an export keeps such keys out of the file", async () => {
-  const rows = "a*,pro,\n2001:db8:1::/56,pro,\n2001:db8:1:2::/64,pro,\n";
+test("a row is never a pattern or a range, and is written back as it was", async () => {
+  const rows = "a*,pro,\n0.0.0.0/0,pro,\n::/0,pro,\n2001:db8:1:2::/64,pro,\n";
   const loaded = await loadWithCsv(CSV_HEADER + rows);
 
   const overrides = accepted(loaded).policies.api!.overrides!.slice(1);
   assert.deepEqual(
     overrides.map(({ key }) => key),
-    ["exact(a*)", "exact(2001:db8:1::/56)", "2001:db8:1:2::/64"],
+    ["exact(a*)", "exact(0.0.0.0/0)", "exact(::/0)", "2001:db8:1:2::/64"],
   );
   assert.match(JSON.stringify(loaded), /c.csv:2: key ..a\*.. matches only itself/);
-  assert.equal(writeCsvRows(overrides.filter(fitsCsv)), "2001:db8:1:2::/64,pro,\n");
+  assert.equal(writeCsvRows(overrides.filter(fitsCsv)), rows);
   assert.equal(fitsCsv({ key: "10.0.0.0/8", plan: "pro" }), false);
-});
-
-const WITH_BANNED = YAML.replace(
-  "pro-plus: *l",
-  "banned: [{ algorithm: fixed-window, limit: 0, window: 1s }]",
-);
-
-test.for([
-  "10.0.0.0/8,banned",
-  "10.0.0.0/8,pro",
-  "::/0,pro",
-  "2001:db8:1::/48,banned",
-  "bot-*,banned",
-])("the row %s is rejected, because it would not reach the keys that it means", async (row) => {
-  const loaded = await loadWithCsv(`key,plan\n10.0.0.1,banned\n${row}\n`, WITH_BANNED);
-
-  assert.deepEqual(rejected(loaded), [
-    `c.csv:3:1: key "${row.split(",")[0]}" would match only itself in this file: move the row to the overrides of ` +
-      "the policy api",
-  ]);
 });
 
 const UNTIL = "2099-01-31T12:00:00+01:00";

@@ -35,17 +35,12 @@ export function readKeyOrPattern(key: string | { readonly pattern: string }): st
   return markExact(key);
 }
 
-/** Whether a key is an IP range that is too wide to be the key of a caller, whatever the `ipv6Prefix`. */
-export function isWiderThanAnyCaller(key: string): boolean {
-  return looksLikeWideRange(key, MIN_IPV6_PREFIX);
-}
-
-/** A block with the name of such a range would stop nobody. */
+/** No caller has so wide a range as its key, so a block of that name would stop nobody. */
 export function rejectBlockOfRange(
   key: unknown,
   overrides: readonly { blocked?: boolean }[],
 ): void {
-  if (typeof key !== "string" || !isWiderThanAnyCaller(key)) return;
+  if (typeof key !== "string" || !looksLikeWideRange(key, MIN_IPV6_PREFIX)) return;
   if (overrides.some((override) => override?.blocked)) {
     throw optionError("key", "passed as { pattern } to block an IP range", key);
   }
