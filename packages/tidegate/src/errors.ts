@@ -130,6 +130,12 @@ export const OVERLOADED = /* @__PURE__ */ new TidegateError(
   "overloaded: calls are arriving faster than they can be answered; try again in 1 s",
 );
 
+/** Like OVERLOADED, for a call that the store has sent to its server, where it may have run. */
+export const OVERLOADED_AFTER_SENDING = /* @__PURE__ */ new TidegateError(
+  "STORE_UNAVAILABLE",
+  "overloaded: the database has not confirmed a write",
+);
+
 /** The store could not begin a call in time, as on a locked row. It has done nothing, so the call may queue again. */
 export const POSTPONED = /* @__PURE__ */ new TidegateError(
   "STORE_UNAVAILABLE",

@@ -161,8 +161,10 @@ export class LivePolicies {
   /** Returns the lift of a target's key, if it is spent. */
   findSpentLift({ policy, key }: ChangeTarget): SpentLift | undefined {
     if (key === undefined) return undefined;
-    const times = { loadedAt: this.#loadedAt, nowMs: this.#clock.nowMs() };
-    return findSpentLift(this.#options.log, this.#keyInFile(policy, key), times);
+    const inFile = this.#keyInFile(policy, key);
+    // A reload that leaves the policy as it was says nothing about its blocks.
+    const loadedAt = inFile.file?.loadedAt ?? this.#loadedAt;
+    return findSpentLift(this.#options.log, inFile, { loadedAt, nowMs: this.#clock.nowMs() });
   }
 
   #keyInFile(policy: string, key: string) {

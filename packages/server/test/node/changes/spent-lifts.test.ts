@@ -151,6 +151,7 @@ test("an unblock stays while a rollout is still bringing its block to other node
   const { id } = await next.unblock();
   await eventually(async () => assert.equal((await old.changes())[0]?.id, id));
 
+  await old.deploy({ api, other: api });
   await old.deploy(WITH_BLOCK);
   assert.deepEqual([await old.isBlocked(), await next.isBlocked()], [false, false]);
   assert.deepEqual(await old.removals(), []);

@@ -7,7 +7,13 @@
 // A guess may replace the first read. Calls that arrive during a read join the batch. A process that keeps losing
 // makes the others wait; see key-gates.ts.
 
-import { copyAsNotRun, isUnavailable, OVERLOADED, wasNotRun } from "../../errors.ts";
+import {
+  copyAsNotRun,
+  isUnavailable,
+  OVERLOADED,
+  OVERLOADED_AFTER_SENDING,
+  wasNotRun,
+} from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import type { CountFeed } from "../../ports/count-feed.ts";
 import { RowBatch } from "../rows/row-batch.ts";
@@ -22,7 +28,6 @@ import { type CallWaits, rejectWhere, type WaitingCall } from "./call-waits.ts";
 import type { Contention } from "./contention.ts";
 import type { Entry } from "./database.ts";
 import type { DatabaseClient } from "./database-client.ts";
-import { databaseError } from "./database-error.ts";
 import type { EntryGuesses } from "./entry-guesses.ts";
 import type { KeyClocks } from "./key-clocks.ts";
 import { type Gate, type KeyGates, measureClosedUs } from "./key-gates.ts";
@@ -115,8 +120,9 @@ export class KeyCommit {
       // A copy of the error of overload, or of a damaged key, would count as an outage of the whole store.
       const isOutage = isUnavailable(error) && error !== OVERLOADED && !wasNotRun(error);
       const notRun = isOutage ? copyAsNotRun(error) : error;
+      const mayHaveRun = error === OVERLOADED ? OVERLOADED_AFTER_SENDING : error;
       for (const queued of this.#batch) {
-        queued.reject(this.#unconfirmed.includes(queued) ? toUnconfirmed(error, queued) : notRun);
+        queued.reject(this.#unconfirmed.includes(queued) ? mayHaveRun : notRun);
       }
       // If the key hangs while others are busy, calls that were handed back would return until their deadline.
       const hasTimedOut = (waiting: WaitingCall) => waits.usedShare(waiting) > 1;
@@ -368,10 +374,4 @@ export class KeyCommit {
 /** Whether a call corrects earlier ones, as a settlement, a refund or a reset does. */
 function isCorrection({ call }: WaitingCall): boolean {
   return call.kind !== "decide" && call.kind !== "take" && call.kind !== "usage";
-}
-
-/** The limiter sends a shed charge again later, so one that may have been written must not look shed. */
-function toUnconfirmed(error: unknown, { call }: WaitingCall): unknown {
-  const isShedCharge = error === OVERLOADED && call.kind === "take" && call.chargeDenied;
-  return isShedCharge ? databaseError("it is overloaded, and has not confirmed a write") : error;
 }

@@ -7,8 +7,8 @@
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
-import { wrapStore } from "tidegate/internal";
-import { test } from "vitest";
+import { OVERLOADED, wrapStore } from "tidegate/internal";
+import { test, vi } from "vitest";
 import { createManualTimer } from "../../support/manual-timer.ts";
 import { openCircuit, sendCheck, sendChecks } from "./credit-nodes.ts";
 import {
@@ -143,6 +143,19 @@ test("the smallest debt is paid within a second, or after an outage", async () =
   nodes.store.set("up");
   await nodes.timer.advanceMs(10_000);
   assert.equal(await nodes.left(), LIMIT - 100 - 2);
+  await nodes.close();
+});
+
+test("a payment that is shed in overload is sent again", async () => {
+  const nodes = await createNodes([DAY]);
+  await sendCheck(nodes, { cost: 100 });
+  const run = vi.spyOn(nodes.store, "run").mockRejectedValueOnce(OVERLOADED);
+
+  nodes.limiter.checkNow(REQUEST);
+  await nodes.timer.advanceMs(10_000);
+
+  assert.equal(run.mock.calls.length, 2);
+  assert.equal(await nodes.left(), LIMIT - 100 - 1);
   await nodes.close();
 });
 

@@ -65,16 +65,29 @@ test("a record can change its group at any position", () => {
     for (const name of names) records.set({ ...record(name, 10), group: "reservation" }, 0);
     records.regroup(Object.assign(records.find(finished, 0)!, { group: "finished" }));
 
-    records.set(record("a", 20), 0);
+    records.set(record("a", 20), 1);
     assert.deepEqual([records.find(finished, 0), records.size, losses], [undefined, 3, 0]);
 
-    for (const name of ["b", "c"]) records.set(record(name, 20), 0);
+    for (const name of ["b", "c"]) records.set(record(name, 20), 1);
     assert.deepEqual(
       [...records.values()].map(({ name }) => name),
       ["a", "b", "c"],
     );
     assert.equal(losses, 2);
   }
+});
+
+test("an overdue reservation, which can still be settled, outlasts the finished records", () => {
+  const records = new Records<TestRecord>({ maxBytes: 2, sweeps: true });
+  records.set({ ...record("overdue", 10), group: "reservation", keptUntil: 100 }, 1);
+  records.set({ ...record("settled", 50), group: "finished" }, 1);
+
+  records.set(record("new", 50), 20);
+
+  assert.deepEqual(
+    [...records.values()].map(({ name }) => name),
+    ["overdue", "new"],
+  );
 });
 
 /** The reference: the same rules on a plain list, with the oldest record first. */

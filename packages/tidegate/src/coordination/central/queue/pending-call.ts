@@ -13,6 +13,7 @@ import {
   isUnavailable,
   KeyUnavailableError,
   OVERLOADED,
+  OVERLOADED_AFTER_SENDING,
   POSTPONED,
   wasNotRun,
 } from "../../../errors.ts";
@@ -153,6 +154,11 @@ export class PendingCall<Request, Answer> {
 
   /** Handles an error of the store. After POSTPONED, ARRIVED_LATE or OVERLOADED, it is up, but has not run the call. */
   receiveError(error: unknown): void {
+    if (error === OVERLOADED_AFTER_SENDING) {
+      this.giveUp(OVERLOADED, true);
+      return;
+    }
+
     // Without a queue, nothing could send a postponed call again.
     const isPostponed =
       (error === POSTPONED || error === ARRIVED_LATE) && this.#sender !== undefined;
