@@ -71,8 +71,7 @@ export function limitsOf(
   const override = findOverride(policy, request.key, nowMs);
   if (override?.blocked) {
     const overrides = policy.overrides!.filter(({ blocked }) => !blocked);
-    const below = limitsOf({ ...policy, overrides }, request, nowMs);
-    return { limits: below.override?.unlimited ? [] : below.limits, override };
+    return { ...limitsOf({ ...policy, overrides }, request, nowMs), override };
   }
 
   const planOf = (plan: string | undefined) => policy.plans?.[plan ?? ""];
