@@ -64,6 +64,21 @@ async function sendUntilDenied(nodes: HybridNodes, { cost }: { cost: number }) {
   return decision;
 }
 
+test("at 100 a minute on twelve nodes, a denied caller waits for the credit of its node", async () => {
+  const nodes = createHybridNodes(
+    [tokenBucket({ capacity: 100, refill: "100/m" })],
+    {},
+    { count: 12 },
+  );
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
+
+  const { retryAfterMs } = await sendUntilDenied(nodes, { cost: 1 });
+
+  // A node's credit refills by a twelfth of `maxOvershoot`, so one unit takes 28.8 s.
+  assert.ok(retryAfterMs! >= 27_000 && retryAfterMs! <= 29_000, `it waits ${retryAfterMs} ms`);
+  await nodes.close();
+});
+
 async function runUpDebtsOnOtherNodes(nodes: HybridNodes): Promise<void> {
   for (const node of [4, 3, 2, 1]) await sendChecks(nodes, { times: 40, node });
 }
