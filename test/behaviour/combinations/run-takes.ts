@@ -6,6 +6,7 @@ import type { Held } from "tidegate";
 import type { Ask, Request } from "./draw-history.ts";
 import type { Answer } from "./model/model.ts";
 import { take, takeEvenIfDenied } from "./model/model-calls.ts";
+import { recordChoice } from "./model/model-choices.ts";
 import { settleHold } from "./model/model-holds.ts";
 import {
   askedAcrossSlots,
@@ -143,8 +144,16 @@ export async function runSchedule(
   );
   session.reportResult(name, result);
 
-  // Judge a denial, unless a queue has caused it: a turn there is always later than `maxWait`.
-  if (result.allowed || unitsAhead(model, requests) > 0) return;
+  if (result.allowed) return;
+
+  // A turn in a queue is always later than `maxWait`, so such a denial is not judged. The store may still record it.
+  if (unitsAhead(model, requests) > 0) {
+    for (const target of model.openTargets(requests)) {
+      recordChoice(target, { isSure: false, holdsPermits: true });
+    }
+    return;
+  }
+
   const { slotOf } = kind;
   const goesSlotBySlot = slotOf !== undefined && !retry;
   take(

@@ -51,6 +51,7 @@ export function take(
   const hold: Hold = {
     requests,
     taken,
+    isReservation: holdsPermits,
     ttlMs: holdMs,
     endMs: model.nowMs() + holdMs,
     state: "open",

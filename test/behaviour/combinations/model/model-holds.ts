@@ -8,10 +8,10 @@ import { costIn, isBlocking, isUncounted, type Model, type Target } from "./mode
 import type { Charge, HoldTerm } from "./model-key.ts";
 import { amountOf, type ModelLimit } from "./model-limits.ts";
 
-/** What a call has charged to one key. */
-/** An open hold can be settled for this long after its end. */
+/** An open reservation can be settled for this long after its end. A check with an id cannot. */
 const LATE_MS = 3_600_000;
 
+/** What a call has charged to one key. */
 export interface ChargedTarget extends Target {
   readonly charges: Charge[];
   /** The number of refunds that the key had before. */
@@ -21,6 +21,7 @@ export interface ChargedTarget extends Target {
 export interface Hold extends HoldTerm {
   readonly requests: readonly Request[];
   readonly taken: readonly ChargedTarget[];
+  readonly isReservation: boolean;
 }
 
 interface Settlement {
@@ -31,7 +32,7 @@ interface Settlement {
 
 /** Releases the permits of a hold, and corrects its estimate. Returns whether there was an estimate to settle. */
 export function settleHold(model: Model, hold: Hold, settlement: Settlement): boolean {
-  const mayBeLate = hold.state === "open" && hold.ttlMs > 0;
+  const mayBeLate = hold.isReservation && hold.state === "open" && hold.ttlMs > 0;
   const isInTime = model.nowMs() < hold.endMs + (mayBeLate ? LATE_MS : 0);
   if (isInTime && model.nowMs() >= hold.endMs) hold.endMs = model.nowMs() + hold.ttlMs;
   if (hold.state === "open") {
