@@ -9,6 +9,7 @@ import {
   type CompiledLimit,
   consumed,
   give,
+  hasSpans,
   isBucket,
   isPermits,
   resetAfterUs,
@@ -29,6 +30,7 @@ import { isDoubtful } from "../backlog/entries.ts";
 import type { Circuits } from "../breaker/circuits.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
 import { countsInMemory } from "./fallback-counts.ts";
+import { findStepUs, isSliding } from "./unit-times.ts";
 
 /** One limit of a key in this node's memory. */
 interface LocalCount {
@@ -76,6 +78,21 @@ export class ContinuedCounts {
   apply({ policy, key, spans, isRefund, isEmpty }: OwedUnits): void {
     if (isEmpty || !countsInMemory(policy)) return;
     this.#change(policy, key, spans, isRefund ? subtractOwed : addOwed);
+  }
+
+  /** Like apply(), for the settlement of a reservation that the store has made. */
+  applySettlement(difference: OwedUnits): void {
+    const { policy, key, spans, isRefund } = difference;
+    const last = isRefund ? this.#node.lastCounts.find(difference) : undefined;
+    if (last === undefined) {
+      this.apply(difference);
+      return;
+    }
+
+    this.#change(policy, key, spans, (count, refunded) => {
+      if (isSliding(count.local)) subtractTakenBy(count, difference.cost, last.receivedAt);
+      else subtractOwed(count, refunded);
+    });
   }
 
   /** Returns the sum for a signed cost that memory has just counted. */
@@ -165,6 +182,20 @@ function addOwed(count: LocalCount, spans: readonly Span[]): void {
 function subtractOwed({ local, state }: LocalCount, spans: readonly Span[]): void {
   for (const { units, until } of spans) {
     if (until > state.now) give(local, state, units, TAKEN_LAST);
+  }
+}
+
+/** Takes the newest units up to a time out of a sliding limit. In place of later ones, they would leave too soon. */
+function subtractTakenBy({ local, state }: LocalCount, units: number, time: number): void {
+  // A sliding window dates its units only to a step.
+  const latest = hasSpans(local) ? time + findStepUs([local]) : time;
+
+  let left = units;
+  for (const span of spansOf(local, state).toReversed()) {
+    const takenAt = span.until - local.windowUs;
+    const given = takenAt <= latest ? Math.min(span.units, left) : 0;
+    if (given > 0) give(local, state, given, takenAt);
+    left -= given;
   }
 }
 

@@ -22,6 +22,24 @@ test("each limit of a policy continues, and not only the one in the last decisio
   assert.equal(await countAllowed(9), 0);
 });
 
+for (const sliding of [slidingLog, slidingWindow]) {
+  test(`a settlement frees the store's units of a ${sliding.name}, and not those of the outage`, async () => {
+    const { limiter, clock, goDown, countAllowed } = await startNode({
+      limits: [sliding({ limit: 100, window: "100s" })],
+    });
+    const reservation = await limiter.reserve({ ...ada, cost: 60 });
+    await goDown();
+    clock.advanceMs(50_000);
+    assert.equal(await countAllowed(99), 40);
+
+    await limiter.settle(reservation, 10);
+    assert.equal((await limiter.peek(ada)).remaining, 50);
+
+    clock.advanceMs(60_000);
+    assert.equal(await countAllowed(99), 60);
+  });
+}
+
 const PACED = {
   bucket: tokenBucket({ capacity: 10, refill: "1/s" }),
   log: slidingLog({ limit: 10, window: "10s" }),
