@@ -132,6 +132,7 @@ function addServedBeforeChange(
 function acceptServed(served: ServedUnits, answers: readonly TakeAnswer[], now: number): Verdict {
   for (const [index, answer] of answers.entries()) {
     answer.waits.fill(0);
+    answer.blockedUs = blockedFor(answer.state);
     answer.spans = served.spans[index]!.map((spans) => shiftSpans(spans, now - served.now));
   }
   return "allowed";

@@ -4,7 +4,7 @@
 --   units        below 0 for a refund
 --   at           when they were served
 --   index        optional: they are only for the limits whose periods are as long as those of this limit
---   boundaries   those of that limit's windows around that instant. Nil if the store has counted the units before, so
+--   boundaries   by limit: those of its windows around that instant. Nil if the store has counted the units before, so
 --                that a period without a record has none to give back
 
 local CalendarWindow = require('calendar-window/arithmetic')
@@ -59,7 +59,7 @@ end
 
 -- Adds a period for units in a window that the store has not seen. It leaves out the times of other periods.
 local function addPeriod(record, window, item)
-  local at, boundaries = item.at, item.boundaries
+  local at, boundaries = item.at, item.boundaries[window.index]
   local first = 1
   while boundaries[first + 2] and boundaries[first + 1] <= at do
     first = first + 1

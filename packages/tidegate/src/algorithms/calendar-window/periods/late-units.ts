@@ -51,7 +51,7 @@ export function listPeriodLengths(limits: readonly CompiledLimit[]) {
 export function listServedUnits(limits: readonly CompiledLimit[], spans: KeySpans): LateUnits[] {
   return listPeriodLengths(limits).flatMap(({ limit, index }) =>
     spans[index]!.flatMap(({ units, until, at }) => {
-      if (at === undefined) return [];
+      if (at === undefined || units === 0) return [];
       return { units, at: Math.min(at, findLastInstant(limit, until)), period: limit.period };
     }),
   );

@@ -62,7 +62,9 @@ function Spans.charge(key, listsByLimit, unitsByLimit)
     local charged = 0
     for at = 2, #list, 2 do
       local span = { units = list[at], ends = Call.now + list[at + 1] }
-      charged = charged + chargeSpan(limit, state, span, list[1])
+      if span.units > 0 then
+        charged = charged + chargeSpan(limit, state, span, list[1])
+      end
     end
     unitsByLimit[index] = charged
   end
