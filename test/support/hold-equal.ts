@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import { type Decision, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
+import { keptUntil } from "../../packages/tidegate/src/algorithms/calendar-window/periods/record.ts";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Outcome } from "../../packages/tidegate/src/ports/store.ts";
 import {
@@ -124,8 +125,14 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
         store.setClock?.(expiredUs),
         ...operations.map((operation) => answerOf(operation, side)),
       ]);
-      if (!isDeepStrictEqual(actual, expected))
-        yield { actual, expected, place: `${label}, at ${us} us` };
+      if (isDeepStrictEqual(actual, expected)) continue;
+
+      const latestUs = Math.max(...ticks.slice(0, index + 1).map((earlier) => earlier.us));
+      const [kept, expectedKept] = [actual, expected].map((results) =>
+        results.map((result) => withoutExpiredPeriods(result, latestUs)),
+      );
+      if (!isDeepStrictEqual(kept, expectedKept))
+        yield { actual: kept, expected: expectedKept, place: `${label}, at ${us} us` };
     }
     await side.close();
   }
@@ -146,9 +153,21 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
   return ticks.flatMap(({ operations }) => operations).length;
 }
 
-/** An unused key still shows its last choice, and old instants in receipts, until it is deleted. */
+/** A store may delete a period once that has expired, so it need not return if the clock steps back. */
+function withoutExpiredPeriods(result: unknown, latestUs: number): unknown {
+  const { usage } = (result ?? {}) as Partial<Outcome>;
+  if (usage?.closedPeriods === undefined) return result;
+
+  const closedPeriods = usage.closedPeriods.filter((period) => keptUntil(period) > latestUs);
+  return { ...(result as Outcome), usage: { ...usage, closedPeriods } };
+}
+
+/**
+ * Until it is deleted, an unused key still shows its last choice, and old instants in receipts. It also has its last
+ * limits, so that a change of them marks the start of its next period.
+ */
 function withoutLeftovers(results: unknown): unknown {
-  const isLeftover = (name: string) => ["chosen", "marks"].includes(name);
+  const isLeftover = (name: string) => ["chosen", "marks", "start"].includes(name);
   return JSON.parse(
     JSON.stringify(results, (name, value) => (isLeftover(name) ? undefined : value)),
   );
