@@ -52,6 +52,8 @@ export class SimulatedStore {
   /** By counter, the units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
   readonly refunds: Refund[] = [];
+  /** By counter, the units of the charges without an id that were sent, and that it has neither run nor refused. */
+  readonly unarrivedUnits = new Map<string, number>();
   /** Whether the Lua scripts are cached. A new server lacks them, until a connection sends their text. */
   hasScripts = true;
 

@@ -73,7 +73,7 @@ export { SERVICE_MESSAGES, withWarnings } from "../runtime/warnings.ts";
 export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
 export { validateGossip } from "../coordination/gossip/gossip-options.ts";
 export { shareStore } from "../coordination/share-store.ts";
-export { markNotRun } from "../errors.ts";
+export { markNotRun, wasNotRun } from "../errors.ts";
 export { costOf, unitsOf } from "../policy/limit-set.ts";
 export { type Policy, withOtherLimits } from "../policy/policy.ts";
 export { partOfLimit } from "../policy/shares/share.ts";

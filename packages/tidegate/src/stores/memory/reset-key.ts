@@ -126,7 +126,7 @@ function clearCurrentPeriod(limit: CompiledLimit, state: State): void {
 }
 
 function hasPreviousTotal(limit: CompiledLimit, state: State): boolean {
-  return limit.keepsPrevious ? keptForPrevious(limit, state) > 0 : false;
+  return keptForPrevious(limit, state) > 0;
 }
 
 export function clearEverything(limit: CompiledLimit, state: State): void {

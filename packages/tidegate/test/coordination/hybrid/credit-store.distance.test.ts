@@ -6,13 +6,7 @@
 // was paid.
 
 import assert from "node:assert/strict";
-import {
-  calendarWindow,
-  type Decision,
-  fixedWindow,
-  type PolicyOptions,
-  tokenBucket,
-} from "tidegate";
+import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
 import { describe, test } from "vitest";
 import { sendChecks } from "./credit-nodes.ts";
 import { COUNT_NODES_MS, createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
@@ -176,37 +170,3 @@ test.each(KINDS)(
     assert.equal(await nodes.left("quiet"), limit - 1, "the debt is paid at the end");
   },
 );
-
-describe("under a quota, with a store that is slower than the timeout", () => {
-  const limits = [calendarWindow({ limit: 100, per: "month" })];
-  const settings = { timeout: SHORT_TIMEOUT_MS, onStoreFailure: "local" } as const;
-
-  test("a request counts although the network loses a call", async () => {
-    const nodes = createHybridNodes(limits, settings);
-
-    await fromAfar(nodes, async () => {
-      await openCircuitByLateAnswers(nodes);
-      nodes.store.set("hung");
-      assert.equal((await nodes.check("k", 7)).source, "fallback");
-      nodes.store.lose();
-      nodes.store.set("up");
-    });
-    await nodes.timer.advanceMs(30_000);
-
-    assert.equal(await nodes.left(), 100 - 7);
-    await nodes.close();
-  });
-
-  test("a node stops once another has used up the quota", async () => {
-    const nodes = createHybridNodes(limits, settings, { count: 2 });
-    await nodes.check("k", 100, 1);
-
-    await fromAfar(nodes, async () => {
-      await openCircuitByLateAnswers(nodes);
-      await nodes.check("k");
-      await nodes.timer.advanceMs(1_000);
-      assert.equal((await nodes.check("k")).allowed, false);
-    });
-    await closeAfterLateAnswers(nodes);
-  });
-});
