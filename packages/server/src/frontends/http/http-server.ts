@@ -2,7 +2,7 @@
 
 import type { Server as HttpListener, RequestListener } from "node:http";
 import { Server, type Socket } from "node:net";
-import { type Timers, within } from "tidegate-control/base";
+import { nextTick, type Timers, within } from "tidegate-control/base";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
@@ -75,10 +75,12 @@ export function createServer(context: FrontendContext, router: RequestListener) 
  * Stops listening. Resolves when all connections are closed, or after `graceMs`. Until then, open connections still
  * answer a request that is already on its way. If they were closed immediately, its caller would get a reset.
  */
-function stopListening(server: HttpListener, graceMs: number, timers: Timers): Promise<boolean> {
+async function stopListening(server: HttpListener, graceMs: number, timers: Timers): Promise<void> {
   // Not server.close(): for HTTP, it closes idle connections immediately.
   const closed = new Promise((resolve) => Server.prototype.close.call(server, resolve));
-  return within(graceMs, timers, closed);
+  await within(graceMs, timers, closed);
+  // If this process was busy, a request may have arrived already. Let it read that first.
+  await nextTick(timers);
 }
 
 /** Translates an error code of node:http. */
