@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect } from "node:net";
-import { setImmediate } from "node:timers/promises";
 import { test } from "vitest";
 import { createServer } from "../../../src/frontends/http/http-server.ts";
 import { createFrontendContext } from "../../frontend-support.ts";
@@ -21,7 +20,7 @@ test("a drain answers a request that arrived while the process was busy", async 
   const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
   socket.write(REQUEST);
   await once(socket, "data");
-  await setImmediate();
+  await new Promise(setImmediate);
 
   // The wait for requests ends before the event loop has read this one.
   const drained = drain(10_000);
