@@ -1,10 +1,10 @@
 # The service and nothing else: no shell, no package manager.
 #
-#   docker build -t tidegate:0.3.0 .
-#   docker run --rm -p 8080:8080 -p 8081:8081 tidegate:0.3.0
+#   docker build -t tidegate:0.4.0 .
+#   docker run --rm -p 8080:8080 -p 8081:8081 tidegate:0.4.0
 #
 # It serves /etc/tidegate/tidegate.yaml if that is mounted, else example policies. Other commands work too:
-# docker run --rm tidegate:0.3.0 --help
+# docker run --rm tidegate:0.4.0 --help
 #
 # With the command /bin/ratelimit, it runs in the place of envoyproxy/ratelimit: docs/coming-from/envoy-ratelimit.md.
 #

@@ -23,7 +23,7 @@ x-server: &server
 
 # Built by tidegate-1 alone: if several services build one image, the first start fails.
 x-image: &image
-  image: tidegate:0.3.0
+  image: tidegate:0.4.0
   pull_policy: never
 
 x-tidegate: &tidegate

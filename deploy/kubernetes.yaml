@@ -16,7 +16,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   podSelector:
     matchLabels:
@@ -38,7 +38,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -55,7 +55,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -65,7 +65,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 data:
   tidegate.yaml: |
     policies:
@@ -84,7 +84,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   selector:
     app.kubernetes.io/name: tidegate
@@ -102,7 +102,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   clusterIP: None
   selector:
@@ -119,7 +119,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   selector:
     matchLabels:
@@ -136,7 +136,7 @@ spec:
       labels:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
       annotations:
         # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
@@ -180,7 +180,7 @@ spec:
           matchLabelKeys: [pod-template-hash]
       containers:
         - name: tidegate
-          image: tidegate:0.3.0
+          image: tidegate:0.4.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -234,7 +234,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: tidegate }
   minReplicas: 3
