@@ -17,7 +17,7 @@ jobs:
       image: node:26-bookworm
       options: --init
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: npm run explore -- 60

@@ -56,7 +56,7 @@ function drawShortLimits(random: SeededRandom) {
 /** Outages follow each other until the traffic ends. Some begin while the nodes still send their backlog. */
 function drawFaults(random: SeededRandom, nodes: number): FaultOptions[] {
   const faults: FaultOptions[] = [];
-  for (let at = random.between(0, 3_000); at < 1_000 * (SECONDS - 2); ) {
+  for (let at = random.between(0, 3_000); at < 1_000 * (SECONDS - 2);) {
     const length = random.between(20, 2_000);
     faults.push(drawOutage(random, nodes, { at, for: length }));
     at += length + random.pick([random.between(50, 600), random.between(600, 4_000)]);

@@ -48,12 +48,28 @@ async function runContracts(t: TestContext, nested: NestedRun): Promise<void> {
   await t.annotate(`${passed} tests passed`);
 }
 
+/** Installs packages such as "koa@2.14.0" in a new folder, and runs the named contracts on them. */
+async function runContractsOn(t: TestContext, pins: string[], names: string[]): Promise<void> {
+  const directory = install(...pins).folder;
+  const files = names.map((name) => `packages/tidegate/test/middleware/${name}.test.ts`);
+  // These make the nested run load the frameworks from that folder, and list them in loaded-versions.txt.
+  const hooks = ["./resolve-from-cwd.ts", "./record-versions.ts"];
+  const imports = hooks.map((hook) => import.meta.resolve(hook));
+
+  await runContracts(t, { cwd: directory, files, imports });
+
+  // The contracts would also pass on the repository's own versions, so make sure that the old ones were loaded.
+  const nameOf = (pin: string) => pin.slice(0, pin.lastIndexOf("@"));
+  const loaded = new Set(readFileSync(join(directory, "loaded-versions.txt"), "utf8").split("\n"));
+  const frameworks = [...loaded].filter((pin) => pins.map(nameOf).includes(nameOf(pin)));
+  assert.deepEqual(frameworks.toSorted(), pins.toSorted());
+}
+
 test("the oldest supported versions keep the contracts", {
   tags: "release",
   timeout: 600_000,
 }, async (t) => {
   const pins = Object.entries(OLDEST).map((pin) => pin.join("@"));
-  const directory = install(...pins, ...NEST_PLATFORMS).folder;
   const names = [
     "express",
     "fastify",
@@ -65,19 +81,11 @@ test("the oldest supported versions keep the contracts", {
     "ws",
     "grpc",
   ];
-  const files = names.map((name) => `packages/tidegate/test/middleware/${name}.test.ts`);
-  // These make the nested run load the frameworks from that folder, and list them in loaded-versions.txt.
-  const hooks = ["./resolve-from-cwd.ts", "./record-versions.ts"];
-  const imports = hooks.map((hook) => import.meta.resolve(hook));
+  await runContractsOn(t, [...pins, ...NEST_PLATFORMS], names);
+});
 
-  await runContracts(t, { cwd: directory, files, imports });
-
-  // The contracts would also pass on the repository's own versions, so make sure that the old ones were loaded.
-  const expected = [...pins, ...NEST_PLATFORMS];
-  const nameOf = (pin: string) => pin.slice(0, pin.lastIndexOf("@"));
-  const loaded = new Set(readFileSync(join(directory, "loaded-versions.txt"), "utf8").split("\n"));
-  const frameworks = [...loaded].filter((pin) => expected.map(nameOf).includes(nameOf(pin)));
-  assert.deepEqual(frameworks.toSorted(), expected.toSorted());
+test("Koa 3 keeps the contract", { tags: "release", timeout: 600_000 }, async (t) => {
+  await runContractsOn(t, ["koa@3.3.1"], ["koa"]);
 });
 
 function copyBuiltLibrary(directory: string): void {

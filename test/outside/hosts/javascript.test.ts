@@ -15,7 +15,7 @@ import { startUpstream } from "./upstream.ts";
 
 const LIBRARIES = [
   "express@5.3.0 express-ws@5.0.2 cors@2.8.6 compression@1.8.2 multer@2.5.0 connect-timeout@1.9.1",
-  "http-proxy-middleware@4.2.2 supertest@7.3.2 hono@5.0.6 fastify@5.12.10 @fastify/cors@11.4.3",
+  "http-proxy-middleware@4.2.2 supertest@7.3.2 hono@5.0.10 fastify@5.12.13 @fastify/cors@11.4.3",
   "@fastify/compress@9.2.1 @fastify/multipart@10.1.10 @fastify/websocket@11.3.8 @fastify/reply-from@12.9.2",
 ].flatMap((line) => line.split(" "));
 

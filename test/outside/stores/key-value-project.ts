@@ -21,7 +21,7 @@ import { install } from "../versions/install.ts";
 export const DRIVERS = {
   mysql: "mysql2@3.27.0",
   mongodb: "mongodb@8.0.0",
-  dynamodb: "@aws-sdk/client-dynamodb@3.1200.0",
+  dynamodb: "@aws-sdk/client-dynamodb@3.1204.0",
   memcached: "memcache-client@1.0.5",
 };
 const DYNALITE = "dynalite@4.0.0";

@@ -124,7 +124,7 @@ export class DenialLog {
 
 /** process.stdout would block the event loop for a file or a terminal, and delay the exit for a full pipe. */
 async function writeStdout(bytes: Buffer, timers: Timers): Promise<void> {
-  for (let written = 0; written < bytes.length; ) {
+  for (let written = 0; written < bytes.length;) {
     try {
       written += (await promisify(write)(STDOUT, bytes.subarray(written))).bytesWritten;
     } catch (error) {

@@ -1,6 +1,7 @@
 // "tidegate/koa": a middleware for Koa.
 
-import type { ParameterizedContext as Context, Middleware, Next } from "koa";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { ParameterizedContext as Context, DefaultState, Middleware, Next } from "koa";
 import type { Decision } from "../decisions/decision.ts";
 import {
   clientKey,
@@ -44,18 +45,28 @@ export interface RateLimitOptions<Name extends string = string>
   readonly refundWhen?: RefundWhen<(ctx: Context) => boolean, Name>;
 }
 
+/** Includes `DefaultState`, or Koa 4 would reject the middleware in an application that has a type for its state. */
+type State = DefaultState & { rateLimit?: Decision };
+
 /** Koa's context has both the request and the response, so the handler's state takes the place of the latter. */
 const KOA: Framework<Context, HandlerState> = {
   extraOptions: [...HEADER_OPTIONS, "trustProxy"],
   clientIp,
-  exchange: (ctx, handler) => ({ ...watchExchange(ctx.req, ctx.res), watchHandler: () => handler }),
+  exchange: (ctx, handler) => ({
+    ...watchExchange(requestOf(ctx), responseOf(ctx)),
+    watchHandler: () => handler,
+  }),
   publish(ctx, _response, decision, headers) {
     ctx.state.rateLimit = decision;
-    setHeaders(ctx.res, headers);
-    keepFromSharedCaches(ctx.res, headers);
+    setHeaders(responseOf(ctx), headers);
+    keepFromSharedCaches(responseOf(ctx), headers);
   },
-  fingerprint: (ctx) => fingerprintOf(ctx.req, ctx.originalUrl),
+  fingerprint: (ctx) => fingerprintOf(requestOf(ctx), ctx.originalUrl),
 };
+
+// Under HTTP/2, these are the objects of Node's compatibility API, which our functions for HTTP/1 also handle.
+const requestOf = (ctx: Context) => ctx.req as IncomingMessage;
+const responseOf = (ctx: Context) => ctx.res as ServerResponse;
 
 /**
  * Creates a middleware that limits requests and sets `ctx.state.rateLimit`. Call it once, at start. A denial is a 429
@@ -64,9 +75,7 @@ const KOA: Framework<Context, HandlerState> = {
  * @example
  * app.use(rateLimit({ limiter, policy: "api" }));
  */
-export function rateLimit<Name extends string>(
-  options: RateLimitOptions<Name>,
-): Middleware<{ rateLimit?: Decision }> {
+export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): Middleware<State> {
   const guard = new Guard(KOA, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
 
@@ -102,7 +111,7 @@ export function rateLimit<Name extends string>(
  */
 export function limitRequests(
   options: ShortForm<RateLimitOptions>,
-): Middleware<{ rateLimit?: Decision }> & OwnLimiter<Context> {
+): Middleware<State> & OwnLimiter<Context> {
   const longForm = toLongForm(options, KOA.extraOptions);
   return withOwnLimiter(rateLimit(longForm), longForm);
 }
@@ -112,7 +121,7 @@ export function limitRequests(
  * `error.headers`, but several requests may share one error object.
  */
 function restoreHeadersAtEnd(ctx: Context): void {
-  const { res } = ctx;
+  const res = responseOf(ctx);
   const { end } = res;
   res.end = (...args: unknown[]) => {
     const lost = Object.entries(headersOf(ctx)).filter(([name]) => !res.hasHeader(name));

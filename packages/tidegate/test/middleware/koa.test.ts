@@ -35,7 +35,8 @@ testMiddleware({
 });
 
 test("Koa's own error handler keeps the headers", async (t) => {
-  const app = new Koa();
+  // The middleware must also compile in an application that has a type for its state.
+  const app = new Koa<{ user: string }>();
   const onDenied = (ctx: Koa.Context) => ctx.throw(429);
   app.use(rateLimit({ limiter: createSetup().limiter, policy: "login", cost: 2, onDenied }));
   app.use((ctx) => ctx.throw(401));

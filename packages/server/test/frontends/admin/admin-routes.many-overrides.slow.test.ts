@@ -58,7 +58,7 @@ test("pages have each override once, also while others are added and removed", a
 
   // After each page, add a key that sorts before all pages, and remove five that are already listed.
   const listedKeys: string[] = [];
-  for (let after: string | undefined = ""; after !== undefined; ) {
+  for (let after: string | undefined = ""; after !== undefined;) {
     const page = await node.overrides({ limit: "30", after });
     listedKeys.push(...page.overrides.map(({ key }) => key));
     await node.batch({
