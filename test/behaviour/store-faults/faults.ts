@@ -172,12 +172,7 @@ export const FAULTS = {
       const node = scene.open({ timeout: "30ms" });
       await eventually(() => node.limiter.ping());
       await delay();
-      await eventually(async () => {
-        // After a stall of this process, keyValueStore counts as busy for as long as checks follow each other closely.
-        // They then wait beyond their timeout, and none fails. A pause ends that state.
-        if ((await node.take(crypto.randomUUID())) === "store") await elapse(300);
-        assert.match(node.messagesOf("TIDEGATE_STORE_SLOW")[0] ?? "", /set timeout to "\d+ms"/);
-      });
+      assert.match(await node.warns("TIDEGATE_STORE_SLOW"), /set timeout to "\d+ms"/);
     },
   }),
   flood: fault({

@@ -8,7 +8,7 @@ import type { Part } from "../../ports/store.ts";
 import { MAX_QUEUE_MS } from "../../ports/timer.ts";
 import type { QueuedCall, RowCall } from "../rows/row-calls.ts";
 import type { Contention } from "./contention.ts";
-import type { DatabaseClient } from "./database-client.ts";
+import { type DatabaseClient, FULL_LOAD } from "./database-client.ts";
 
 export interface WaitingCall extends QueuedCall {
   /** How long its caller waits for a busy store. */
@@ -76,6 +76,17 @@ export class CallWaits {
     const { clock, contention, patienceMs } = this.#sources;
     const timeoutAt = this.#startOf(waiting) + 1_000 * patienceMs(waiting.call);
     return !contention.hasLastedSince(timeoutAt) || clock.steady() > this.#deadlineOf(waiting);
+  }
+
+  /**
+   * Whether a single round trip exceeds the timeout of these calls, and no load explains that. The database is then
+   * slow and not busy. If its answers counted as busy, each would let the next call wait beyond its timeout, without end.
+   */
+  isDatabaseTooSlow(calls: readonly WaitingCall[]): boolean {
+    const { database, patienceMs } = this.#sources;
+    if (calls.length >= FULL_LOAD) return false;
+
+    return calls.every(({ call }) => database.latencyUs > 1_000 * patienceMs(call));
   }
 
   /**

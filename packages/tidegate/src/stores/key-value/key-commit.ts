@@ -87,6 +87,8 @@ export class KeyCommit {
   readonly #queue: KeyQueue;
   readonly #records: MovedRecords;
   #batch: WaitingCall[] = [];
+  /** The batch before it has lost any call. */
+  #firstBatch: readonly WaitingCall[] = [];
   /** The duration of the last read. */
   #readUs = 0;
   /** The calls of the last write, until it is certain that the database lacks it. */
@@ -108,7 +110,8 @@ export class KeyCommit {
     const { waits, counts } = this.#context;
     const isTooLateToStart = (waiting: WaitingCall) =>
       waits.usedShare(waiting) > LATEST_START_SHARE;
-    this.#batch = rejectWhere(this.#queue.fillBatch([]), isTooLateToStart);
+    this.#firstBatch = this.#queue.fillBatch([]);
+    this.#batch = rejectWhere(this.#firstBatch, isTooLateToStart);
     if (this.#batch.length === 0) return false;
 
     try {
@@ -129,6 +132,12 @@ export class KeyCommit {
       this.#queue.putBack(rejectWhere(this.#queue.takeAll(), hasTimedOut, notRun));
       return false;
     }
+  }
+
+  /** Records that calls still wait after an answer, unless the database is simply too slow for their timeout. */
+  recordWait(startedAt: number): void {
+    const { waits, contention } = this.#context;
+    if (!waits.isDatabaseTooSlow(this.#firstBatch)) contention.recordWait(startedAt);
   }
 
   /** Returns undefined unless a write has confirmed the guess. */
@@ -169,7 +178,7 @@ export class KeyCommit {
         this.#unconfirmed = [];
 
         if (entry?.value === refused.expected?.value) contention.recordUnexplainedRefusal();
-        else contention.recordWait(startedAt);
+        else this.recordWait(startedAt);
       }
 
       const { results, write } = await this.#plan(entry);
@@ -256,13 +265,13 @@ export class KeyCommit {
    * they take long, the limiter must see that answers do arrive.
    */
   async #step<Result>(roundTrip: Promise<Result>): Promise<Result> {
-    const { clock, waits, contention } = this.#context;
+    const { clock, waits } = this.#context;
     const startedAt = clock.steady();
     const result = await roundTrip;
 
     const isSlow = (waiting: WaitingCall) =>
       waits.usedShare(waiting) > SLOW_SHARE && !waits.isLate(waiting);
-    if (this.#batch.some(isSlow)) contention.recordWait(startedAt);
+    if (this.#batch.some(isSlow)) this.recordWait(startedAt);
     return result;
   }
 

@@ -217,6 +217,21 @@ for (const requests of [ada, [ada, { ...ada, key: "bob" }]]) {
   });
 }
 
+test("a burst that a distant store answers too late is denied, and not charged", async () => {
+  const node = await startNode({ onStoreFailure: "deny", timeout: "250ms" });
+  await node.countAllowed(20);
+  node.store.delay = (answer) => node.timer.after(300, answer);
+
+  const checks = Array.from({ length: 200 }, () => node.limiter.check(ada));
+  await node.timer.advanceMs(2_000);
+  node.store.delay = undefined;
+  await node.recover();
+
+  const sources = (await Promise.all(checks)).map(({ source }) => source);
+  assert.deepEqual(new Set(sources), new Set(["fail-closed"]));
+  assert.deepEqual(await node.used(), [20]);
+});
+
 test("a sum that went to a slow store is sent again after a long second outage", async () => {
   const node = await startNode();
   await node.goDown();

@@ -1,0 +1,103 @@
+// A database whose every round trip exceeds the timeout is slow, and must not count as busy. The time is virtual.
+
+import assert from "node:assert/strict";
+import { createLimiter, type Decision, fixedWindow } from "tidegate";
+import { type KeyValueDatabase, keyValueStore } from "tidegate/key-value";
+import { createMapDatabase } from "tidegate-test-support/map-database";
+import { beforeEach, onTestFinished, test, vi } from "vitest";
+import { systemTimer } from "../../../src/runtime/system.ts";
+
+const TIMEOUT_MS = 30;
+
+const delay = (ms: number) => new Promise<void>((resolve) => systemTimer.after(ms, resolve));
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "setImmediate", "Date"] });
+});
+
+/** Moves the clock on without running any timer, as if the process had been blocked. */
+function stall(ms: number): void {
+  vi.setSystemTime(Date.now() + ms);
+}
+
+/** Opens a limiter, and lets its first check connect. */
+async function openNode(database: KeyValueDatabase) {
+  const warnings: string[] = [];
+  const limits = [fixedWindow({ limit: 100_000, window: "1d" })];
+  const limiter = createLimiter({
+    store: keyValueStore(database),
+    policies: { api: { limits, timeout: TIMEOUT_MS, onStoreFailure: "deny" } },
+    telemetry: { onWarning: ({ code }) => warnings.push(code) },
+  });
+  onTestFinished(async () => {
+    await Promise.all([limiter.close(), vi.advanceTimersByTimeAsync(1_000)]);
+  });
+
+  const check = (key: string) => limiter.check({ policy: "api", key });
+  await Promise.all([check("first"), vi.advanceTimersByTimeAsync(200)]);
+  return { limiter, check, warnings };
+}
+
+test.for([
+  { traffic: "one check after another", everyMs: 60, keys: 1_000 },
+  { traffic: "overlapping checks", everyMs: 20, keys: 1_000 },
+  { traffic: "overlapping checks of one key", everyMs: 20, keys: 1 },
+])("after a stall, a slow database times out and is reported: $traffic", async (load) => {
+  let oneWayMs = 1;
+  const node = await openNode(createMapDatabase(() => delay(oneWayMs)));
+  oneWayMs = 25;
+
+  const checks = [node.check("0")];
+  stall(TIMEOUT_MS / 3);
+  for (let elapsedMs = 0; elapsedMs < 3_000; elapsedMs += load.everyMs) {
+    await vi.advanceTimersByTimeAsync(load.everyMs);
+    checks.push(node.check(`${checks.length % load.keys}`));
+  }
+  await vi.advanceTimersByTimeAsync(200);
+
+  const afterHalfASecond = (await Promise.all(checks)).slice(Math.ceil(500 / load.everyMs));
+  assert.deepEqual(sourcesOf(afterHalfASecond), ["fail-closed"]);
+  assert.ok(node.warnings.includes("TIDEGATE_STORE_SLOW"), `${node.warnings}`);
+});
+
+test("a burst whose write ends after the timeout is denied, and not charged", async () => {
+  let oneWayMs = 1;
+  const node = await openNode(createMapDatabase(() => delay(oneWayMs)));
+  oneWayMs = 18;
+
+  const checks = Array.from({ length: 200 }, () => node.check("ann"));
+  await vi.advanceTimersByTimeAsync(100);
+  oneWayMs = 1;
+  await vi.advanceTimersByTimeAsync(2_000);
+
+  assert.deepEqual(sourcesOf(await Promise.all(checks)), ["fail-closed"]);
+  const usage = node.limiter.usage({ policy: "api", key: "ann" });
+  await vi.advanceTimersByTimeAsync(100);
+  assert.equal((await usage).limits[0]!.used, 0);
+});
+
+test("a flood through one connection waits, although its round trips exceed the timeout", async () => {
+  const database = createMapDatabase();
+  let connection = Promise.resolve();
+  const inTurn = <Result>(operation: () => Promise<Result>) => {
+    connection = connection.then(() => delay(5));
+    return connection.then(operation);
+  };
+  const node = await openNode({
+    get: (key) => inTurn(() => database.get(key)),
+    compareAndSet: (key, change) => inTurn(() => database.compareAndSet(key, change)),
+  });
+
+  const decisions: Decision[] = [];
+  const callers = Array.from({ length: 40 }, async (_, caller) => {
+    for (let turn = 0; turn < 5; turn += 1) decisions.push(await node.check(`${caller} ${turn}`));
+  });
+  await Promise.all([...callers, vi.advanceTimersByTimeAsync(3_000)]);
+
+  assert.deepEqual(sourcesOf(decisions), ["store"]);
+  assert.deepEqual(node.warnings, []);
+});
+
+function sourcesOf(decisions: readonly Decision[]): string[] {
+  return [...new Set(decisions.map(({ source }) => source))];
+}
