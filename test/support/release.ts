@@ -12,10 +12,10 @@ import { temporaryFolder } from "./temporary-folder.ts";
 const { acquireMutex } = await import(`${ROOT}scripts/setup/mutex.mjs`);
 
 /** The commits by version. The data of each must open. */
-export const RELEASES = { "0.1": "8795f5bce", "0.2": "7ebe0162f" } as const;
+export const RELEASES = { "0.1": "8795f5bce", "0.2": "7ebe0162f", "0.3": "1f6360317" } as const;
 
 /** Its examples must run, and its nodes must work beside those of this checkout. */
-export const LAST_RELEASE = RELEASES["0.2"];
+export const LAST_RELEASE = RELEASES["0.3"];
 
 /** The folders in packages/ that a release publishes. */
 const PUBLISHED = ["tidegate", "client", "dashboard-agent", "server"];

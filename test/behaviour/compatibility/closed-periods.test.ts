@@ -49,20 +49,15 @@ const withoutRecord = [
   { name: "period", used: 1, periodStart: instantOf("2027-01-15T14:30"), periodEnd: movedEnd },
   { name: "period", used: 4, periodEnd: march },
 ];
+const withRecord = [
+  { name: "period", limit: 10, used: 4, periodStart: february, periodEnd: START, closedBy: "move" },
+  { name: "period", plan: "moved", limit: 10, used: 1, periodStart: START, periodEnd: movedEnd },
+];
 const EXPECTED = {
   "0.1": withoutRecord,
   "0.2": withoutRecord,
-  "periods-1": [
-    {
-      name: "period",
-      limit: 10,
-      used: 4,
-      periodStart: february,
-      periodEnd: START,
-      closedBy: "move",
-    },
-    { name: "period", plan: "moved", limit: 10, used: 1, periodStart: START, periodEnd: movedEnd },
-  ],
+  "periods-1": withRecord,
+  "0.3": withRecord,
 };
 
 for (const name of ["redis-values", "rows", "key-values"] as const) {

@@ -146,6 +146,14 @@ export function withRedis(store: string) {
   return { store, coordination: "local", policies: { ...POLICIES, central } };
 }
 
+/** Returns the log of changes, with its header. */
+export async function dumpLog(redis: RedisServer): Promise<RedisDump> {
+  return {
+    ...(await dumpRedis(redis, "*{admin}:head")),
+    ...(await dumpRedis(redis, "*{admin}:log")),
+  };
+}
+
 /** The log of changes, history, and the report of a node. */
 export const redisOfServices: StoredFormat<RedisDump> = {
   async record(context) {

@@ -2,31 +2,13 @@
 // check. As with story.ts, change neither the calls nor the expectations.
 
 import assert from "node:assert/strict";
-import type { Limiter } from "tidegate";
-import type { Scope } from "tidegate-test-support/suite-scope";
 import type { StoredFormat } from "./format.ts";
-import {
-  dumpRedis,
-  limiterOn,
-  limiterOnRedis,
-  NOW_US,
-  type ObjectRow,
-  openAdapter,
-  openObjects,
-  type RedisDump,
-  redisWith,
-} from "./library-formats.ts";
+import { NOW_US } from "./library-formats.ts";
+import { type Open, openKeyValues, openRedis, openRows } from "./open-dump.ts";
 import { HOUR_MS } from "./story.ts";
 
 const SLIDING = { policy: "sliding", key: "ann" };
 const CUSTOMER = { policy: "billing", key: "gia" };
-
-/** Opens a store on saved data at some time. */
-type Open<Dump> = (
-  context: Scope,
-  saved: Dump | undefined,
-  nowUs: number,
-) => Promise<{ limiter: Limiter; dump(): Dump | Promise<Dump> }>;
 
 function spansIn<Dump>(open: Open<Dump>): StoredFormat<Dump> {
   return {
@@ -65,18 +47,6 @@ function spansIn<Dump>(open: Open<Dump>): StoredFormat<Dump> {
   };
 }
 
-export const redisSpans = spansIn<RedisDump>(async (context, saved, nowUs) => {
-  const redis = await redisWith(context, saved);
-  const limiter = await limiterOnRedis(redis, nowUs);
-  return { limiter, dump: () => dumpRedis(redis, "tidegate:v*") };
-});
-
-export const rowSpans = spansIn<ObjectRow[]>(async (_, saved, nowUs) => {
-  const { store, readRows } = openObjects(saved, nowUs);
-  return { limiter: limiterOn(store), dump: readRows };
-});
-
-export const keyValueSpans = spansIn<Record<string, string>>(async (_, saved, nowUs) => {
-  const { store, readValues } = openAdapter(saved, nowUs);
-  return { limiter: limiterOn(store), dump: readValues };
-});
+export const redisSpans = spansIn(openRedis);
+export const rowSpans = spansIn(openRows);
+export const keyValueSpans = spansIn(openKeyValues);

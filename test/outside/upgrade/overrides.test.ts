@@ -18,12 +18,13 @@ const API = {
     { key: "a:1", plan: "team" },
     { key: "a:2", limits: bucket(7) },
     { key: "b:1", unlimited: true },
+    { key: "b:2", blocked: true },
   ],
 };
 const KEYS = ["a:1", "a:2", "a:3", "a:4", "b:1", "b:2", "b:3", "c:1"];
 
 const anyEdit = fc.record({
-  key: fc.constantFrom(...KEYS, "a:*", "b:*", "*"),
+  key: fc.constantFrom(...KEYS, "a:*", "exact(a:*)", "b:*", "*"),
   effect: fc.constantFrom<object | "remove" | "remove plan">(
     { plan: "pro" },
     { plan: "team", for: "1h" },

@@ -48,7 +48,7 @@ export async function moveKey(limiter: Limiter, { policy, key, rename }: KeyMove
 /** Returns the units of a counter's fullest limit, and those of its closed periods. */
 function weigh(counter: CounterReading | undefined): number {
   const units = counter?.limits.map(({ used, held }) => used + held) ?? [];
-  const closed = counter?.closedPeriods?.map(({ used }) => used) ?? [];
+  const closed = counter?.closedPeriods.map(({ used }) => used) ?? [];
   return closed.reduce((sum, used) => sum + used, Math.max(0, ...units));
 }
 

@@ -32,7 +32,7 @@ export async function readClosedPeriods(
 
 function periodsOf(counters: readonly CounterReading[]): ClosedPeriod[] {
   return counters
-    .filter(({ closedPeriods }) => closedPeriods?.length)
-    .flatMap(({ policy, closedPeriods = [], at }) => buildClosedPeriods(policy, closedPeriods, at))
+    .filter(({ closedPeriods }) => closedPeriods.length > 0)
+    .flatMap(({ policy, closedPeriods, at }) => buildClosedPeriods(policy, closedPeriods, at))
     .sort((a, b) => Date.parse(a.periodEnd) - Date.parse(b.periodEnd));
 }
