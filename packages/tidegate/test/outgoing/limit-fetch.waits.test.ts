@@ -1,9 +1,11 @@
 // An SDK may give up on a call without aborting it. limitFetch must not send such a write long afterwards.
 
 import assert from "node:assert/strict";
-import { createLimiter, manualClock, tokenBucket } from "tidegate";
+import { createLimiter, tokenBucket } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
 import { test, vi } from "vitest";
+import { createManualClock } from "../support/manual-clock.ts";
+import { createManualTimer } from "../support/manual-timer.ts";
 
 const API = "https://api.example.com";
 const POST = { method: "POST" };
@@ -23,9 +25,10 @@ test.for([
 ])(
   "$call ends with $status in a pause of $pause",
   async ({ input = API, init, maxWait, pause, status }, context) => {
-    const clock = manualClock();
+    const clock = createManualClock();
+    const timer = createManualTimer(clock);
     const limits = [tokenBucket({ capacity: 10, refill: "1/s" })];
-    const limiter = createLimiter({ policies: { api: { limits } }, clock });
+    const limiter = createLimiter({ policies: { api: { limits } }, clock, internal: { timer } });
     context.onTestFinished(() => limiter.close());
     const send = vi.fn(async () => new Response("sent"));
     const limited = limitFetch({
@@ -38,10 +41,7 @@ test.for([
     await limiter.block({ policy: "api", key: "us" }, pause);
 
     const response = limited(input, init);
-    for (let seconds = 0; seconds < 70; seconds += 1) {
-      await new Promise(setImmediate);
-      clock.advanceMs(1_000);
-    }
+    await timer.advanceMs(70_000);
 
     assert.equal((await response).status, status);
     assert.equal(send.mock.calls.length, status === 200 ? 1 : 0);
