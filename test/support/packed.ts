@@ -1,17 +1,16 @@
 // Packs the packages as npm publishes them, for tests that use them from elsewhere.
 
-import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
+import { execFileSync } from "node:child_process";
+import { copyFileSync, globSync, mkdirSync } from "node:fs";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+import { temporaryFolder } from "./temporary-folder.ts";
 
-const run = promisify(execFile);
 const ROOT = new URL("../../", import.meta.url);
 const { listPackages, listWorkspaces } = await import(
   new URL("scripts/packing/workspaces.mjs", ROOT).href
 );
+const { acquireMutex } = await import(new URL("scripts/setup/mutex.mjs", ROOT).href);
 
 /** A package in packages/. */
 export interface Workspace {
@@ -44,24 +43,40 @@ export const userEnvironment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !LEFT_OUT.some((pattern) => pattern.test(name))),
 );
 
-/**
- * Writes a tarball of each package into a directory. Returns their paths by the names above.
- * @param repository the folder with the sources. Default: this checkout.
- */
-export async function packPackages(
+/** The files of a test run share this folder, so that the run packs each package once. An editor's run has none. */
+const TARBALLS = process.env.TIDEGATE_TEST_TARBALLS ?? temporaryFolder("tarballs");
+
+/** Copies a tarball of each package of this checkout into a directory. Returns their paths by the names above. */
+export function packPackages(
   directory: string,
   names: readonly string[] = PACKAGE_NAMES,
-  repository = fileURLToPath(ROOT),
-): Promise<Map<string, string>> {
-  const tarballs = new Map<string, string>();
+): Map<string, string> {
+  const copies = new Map<string, string>();
   for (const name of names) {
-    const known = new Set(readdirSync(directory));
-    const options = { cwd: join(repository, "packages", name), env: userEnvironment };
-    await run("npm", ["pack", "--pack-destination", directory], options);
-
-    const made = readdirSync(directory).find((file) => file.endsWith(".tgz") && !known.has(file));
-    assert.ok(made, `npm pack made a tarball of packages/${name}`);
-    tarballs.set(name, join(directory, made));
+    const tarball = packOnce(name);
+    const copy = join(directory, basename(tarball));
+    copyFileSync(tarball, copy);
+    copies.set(name, copy);
   }
-  return tarballs;
+  return copies;
+}
+
+function packOnce(name: string): string {
+  const folder = join(TARBALLS, name);
+  const findTarball = () => globSync(join(folder, "*.tgz"))[0];
+
+  const unlock = acquireMutex(`${folder}.lock`);
+  try {
+    if (findTarball() === undefined) pack(join(fileURLToPath(ROOT), "packages", name), folder);
+    return findTarball()!;
+  } finally {
+    unlock();
+  }
+}
+
+/** Writes a tarball of the package in `source`, which may belong to another checkout. */
+export function pack(source: string, destination: string): void {
+  mkdirSync(destination, { recursive: true });
+  const options = { cwd: source, env: userEnvironment, stdio: "pipe" } as const;
+  execFileSync("npm", ["pack", "--pack-destination", destination], options);
 }

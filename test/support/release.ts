@@ -6,7 +6,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, existsSync, globSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../tidy/repository-files.ts";
-import { packPackages } from "./packed.ts";
+import { pack } from "./packed.ts";
 import { temporaryFolder } from "./temporary-folder.ts";
 
 const { acquireMutex } = await import(`${ROOT}scripts/setup/mutex.mjs`);
@@ -31,22 +31,22 @@ export function unpackCommit(commit: string, paths: readonly string[] = []): str
 }
 
 /** Returns the tarballs of a commit. It is built with its own tools and lock file, and only once for each clone. */
-export async function packCommit(commit: string): Promise<string[]> {
+export function packCommit(commit: string): string[] {
   const cache = join(ROOT, "node_modules/.cache/releases", resolveCommit(commit));
 
   const unlock = acquireMutex(`${cache}.lock`);
   try {
-    if (!existsSync(cache)) await packInto(cache, commit);
+    if (!existsSync(cache)) packInto(cache, commit);
   } finally {
     unlock();
   }
   return globSync(join(cache, "*.tgz"));
 }
 
-async function packInto(cache: string, commit: string): Promise<void> {
+function packInto(cache: string, commit: string): void {
   const sources = unpackCommit(commit);
   const tarballs = temporaryFolder("tarballs");
-  await packPackages(tarballs, PUBLISHED, sources);
+  for (const name of PUBLISHED) pack(join(sources, "packages", name), tarballs);
   rmSync(sources, { recursive: true });
 
   // The folder appears in one step, so that a killed run leaves no incomplete cache.

@@ -40,7 +40,7 @@ async function screenshot(page: Page, name: string): Promise<void> {
 }
 
 async function installAndBuild(terminal: Terminal, block: Story["block"]): Promise<void> {
-  const tarballs = await packPackages(terminal.directory, PACKAGES);
+  const tarballs = packPackages(terminal.directory, PACKAGES);
   const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} ${NEXT_PACKAGES}`;
   await terminal.run(
     block("npm install").replace("tidegate tidegate-dashboard-agent tidegate-server", packages),

@@ -39,7 +39,7 @@ const SHOPS = {
 
 /** Runs an `npm install`, with the packed library in place of the name tidegate. */
 async function install(terminal: Terminal, command = "npm install tidegate"): Promise<void> {
-  const tarballs = await packPackages(terminal.directory, ["tidegate"]);
+  const tarballs = packPackages(terminal.directory, ["tidegate"]);
   await terminal.run(command.replace("tidegate", `--ignore-scripts ${tarballs.get("tidegate")}`));
 }
 

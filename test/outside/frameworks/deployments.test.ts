@@ -124,8 +124,8 @@ const DEPLOYMENTS: Record<string, Deployment> = {
 
 describe("a deployed application", { tags: "release", timeout: 900_000 }, () => {
   let tarball: string;
-  beforeAll(async () => {
-    tarball = (await packPackages(temporaryFolder("packed"), ["tidegate"])).get("tidegate")!;
+  beforeAll(() => {
+    tarball = packPackages(temporaryFolder("packed"), ["tidegate"]).get("tidegate")!;
   });
 
   for (const [name, deployment] of Object.entries(DEPLOYMENTS)) {

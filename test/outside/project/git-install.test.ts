@@ -125,7 +125,7 @@ describe("an install from the git URL", { tags: "release" }, () => {
 });
 
 test("npx runs the service from its packed file", { tags: "release" }, async () => {
-  await packPackages(emptyFolder.directory, ["tidegate", "server"]);
+  packPackages(emptyFolder.directory, ["tidegate", "server"]);
 
   // The terminal forbids npx to install, and a user would confirm that at a prompt.
   await emptyFolder.start(`export npm_config_yes=true\n${block("npx --package")}`);

@@ -146,8 +146,8 @@ async function countAllowed(count: number, signUp: (index: number) => Promise<nu
 }
 
 describe("the first example", { tags: "release" }, () => {
-  beforeAll(async () => {
-    const tarballs = await packPackages(temporaryFolder("packed"), ["tidegate"]);
+  beforeAll(() => {
+    const tarballs = packPackages(temporaryFolder("packed"), ["tidegate"]);
     ({ folder } = install(...tarballs.values(), "express@5.3.0", "ioredis@6.2.0"));
   });
 

@@ -34,7 +34,7 @@ export async function install(programs: string[], libraries: string[]): Promise<
   cpSync(new URL("programs", import.meta.url), project, { recursive: true });
   const allowScripts = Object.fromEntries(programs.map((name) => [name, true]));
   writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module", allowScripts }));
-  const tarballs = (await packPackages(project, ["tidegate", "client"])).values();
+  const tarballs = packPackages(project, ["tidegate", "client"]).values();
   await run(
     "npm",
     "install",

@@ -36,7 +36,7 @@ export interface StoreOptions {
 }
 
 export async function createProject() {
-  const tarballs = await packPackages(temporaryFolder("packed"), ["tidegate"]);
+  const tarballs = packPackages(temporaryFolder("packed"), ["tidegate"]);
   const project = install(...tarballs.values(), ...Object.values(DRIVERS), DYNALITE);
 
   // By its path, because the export condition of this process would lead to the sources.

@@ -55,7 +55,7 @@ function pass(ms: number): Promise<void> {
 
 describe("the units of an outage", { tags: "release" }, () => {
   beforeAll(async () => {
-    const tarballs = await packPackages(temporaryFolder("packed"), ["tidegate"]);
+    const tarballs = packPackages(temporaryFolder("packed"), ["tidegate"]);
     project = install(...tarballs.values(), "ioredis", "pg");
 
     // By its path, because the export condition of this process would lead to the sources.

@@ -35,10 +35,8 @@ export async function installBuilds(commit: string = FORMER_COMMIT): Promise<Bui
   // The admin client then accepts the answers of an earlier version.
   process.env.TIDEGATE_TEST_UPGRADE_FROM = FORMER_COMMIT;
 
-  const former = await createProject(await packCommit(commit));
-  nextProject ??= packPackages(temporaryFolder("tarballs")).then((tarballs) =>
-    createProject([...tarballs.values()]),
-  );
+  const former = await createProject(packCommit(commit));
+  nextProject ??= createProject([...packPackages(temporaryFolder("tarballs")).values()]);
   return { commit, former, next: await nextProject };
 }
 

@@ -38,9 +38,9 @@ try { redisStore({ url: "redis://127.0.0.1" }); } catch (error) { console.log(er
 
 describe("a built application", { tags: "release" }, () => {
   let tarballs: string[];
-  beforeAll(async () => {
+  beforeAll(() => {
     const packed = temporaryFolder("packed");
-    tarballs = [...(await packPackages(packed, ["tidegate", "dashboard-agent"])).values()];
+    tarballs = [...packPackages(packed, ["tidegate", "dashboard-agent"]).values()];
   });
 
   for (const [tool, script] of Object.entries(BUILD_SCRIPTS)) {

@@ -31,7 +31,7 @@ describe("an application", { tags: "release" }, () => {
   let redis: RedisServer;
   beforeAll(async () => {
     const packed = temporaryFolder("packed");
-    tarballs = [...(await packPackages(packed, ["tidegate", "dashboard-agent"])).values()];
+    tarballs = [...packPackages(packed, ["tidegate", "dashboard-agent"]).values()];
     redis = await startRedis();
   });
   afterAll(() => redis.stop());

@@ -59,7 +59,7 @@ async function startInstalledService(t: TestContext, yaml: string) {
 }
 
 beforeAll(async () => {
-  tarballs = await packPackages(consumer);
+  tarballs = packPackages(consumer);
   const manifest = { name: "consumer", version: "1.0.0", private: true, type: "module" };
   writeFileSync(join(consumer, "package.json"), JSON.stringify(manifest));
 
