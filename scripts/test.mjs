@@ -2,7 +2,8 @@
 // need only npm packages and Redis. Other arguments (files, or options of Vitest) run only those tests, without the
 // checks.
 // `--long` adds the slow tests, checks all files, and starts services from the bundle.
-// `--seed 42` gives the random tests another seed. In the folder of a package, only its tests run.
+// `--seed 42` gives the random tests another seed, and `--full` their full size. In the folder of a package, only its
+// tests run.
 
 import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages } from "./setup/packages.mjs";

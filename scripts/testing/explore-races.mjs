@@ -8,7 +8,7 @@ const NUMBERS = { calls: 5_000, seconds: 0, seed: 0 };
 
 const options = Object.fromEntries(Object.keys(NUMBERS).map((name) => [name, { type: "string" }]));
 const { values } = parse();
-const args = ["test/behaviour/races"];
+const args = ["test/behaviour/races", "--full"];
 for (const [name, min] of Object.entries(NUMBERS)) {
   const value = values[name];
   if (value === undefined) continue;

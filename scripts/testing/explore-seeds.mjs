@@ -60,7 +60,11 @@ async function runWithNewSeed(paths, full) {
   const reporters = ["--reporter=./scripts/testing/reporter.mjs", "--reporter=json"];
   const options = [...reporters, `--outputFile.json=${RESULTS}`];
   const env = { ...process.env, ...size };
-  const code = await runVitest({ paths, options, seed: String(seed) }, env, RUN_TIMEOUT_MS);
+  const code = await runVitest(
+    { paths, options, seed: String(seed), isFullSize: full },
+    env,
+    RUN_TIMEOUT_MS,
+  );
 
   const failed = readFailedTests().map(({ file, test }) => ({ file, test, seed, full }));
   rmSync(RESULTS, { force: true });
@@ -85,7 +89,9 @@ function readFailedTests() {
 function printFailure(failure) {
   const { file, test, seed, full } = failure;
   console.log(`\nFailed: ${test ?? "an error outside the tests"}`);
-  console.log(`Replay: npm ${full ? "run test:release" : "test"} -- --seed ${seed} ${file}`);
+  console.log(
+    `Replay: npm ${full ? "run test:release -- --full" : "test --"} --seed ${seed} ${file}`,
+  );
   if (test === undefined) return;
 
   console.log("Keep it: mend the fault, and add this to test/fixtures/failed-seeds.json:");

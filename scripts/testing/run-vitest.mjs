@@ -7,9 +7,9 @@ import { root } from "../setup/packages.mjs";
 import { runNode } from "./run-node.mjs";
 
 const VITEST = join(root, "node_modules", "vitest", "vitest.mjs");
-const REPORTER = join(root, "scripts", "testing", "reporter.mjs");
+export const REPORTER = join(root, "scripts", "testing", "reporter.mjs");
 /** Vitest's own timeouts cannot interrupt an endless loop. */
-const TIMEOUT_MINUTES = process.env.TIDEGATE_TEST_RELEASE === "1" ? 150 : 90;
+const TIMEOUT_MINUTES = 120;
 
 /** The value of these options may look like a path. */
 const OPTIONS_WITH_VALUE = [
@@ -23,11 +23,11 @@ const OPTIONS_WITH_VALUE = [
 
 /**
  * Splits the arguments of a script.
- * @returns `paths`, the files and folders that exist, from the root of the repository; the `seed` of `--seed`; and
- * `options`, which are all others, for Vitest.
+ * @returns `paths`, the files and folders that exist, from the root of the repository; the `seed` of `--seed`;
+ * `isFullSize`, for `--full`; and `options`, which are all others, for Vitest.
  */
 export function readArguments(given) {
-  const result = { paths: [], options: [], seed: undefined };
+  const result = { paths: [], options: [], seed: undefined, isFullSize: false };
 
   const rest = given.flatMap((argument) =>
     argument.startsWith("--seed=") ? argument.split("=") : argument,
@@ -35,6 +35,7 @@ export function readArguments(given) {
   while (rest.length > 0) {
     const argument = rest.shift();
     if (argument === "--seed") result.seed = readSeed(rest.shift());
+    else if (argument === "--full") result.isFullSize = true;
     else if (OPTIONS_WITH_VALUE.includes(argument))
       result.options.push(argument, rest.shift() ?? "");
     else if (existsSync(argument)) result.paths.push(fromRoot(argument));
@@ -56,7 +57,7 @@ function readSeed(text = "") {
 
 /** Runs the tests, and resolves with the exit code. See readArguments(). */
 export async function runVitest(
-  { paths, options, seed },
+  { paths, options, seed, isFullSize },
   env,
   timeoutMs = TIMEOUT_MINUTES * 60_000,
 ) {
@@ -72,7 +73,9 @@ export async function runVitest(
       ...env,
       TMPDIR: folder,
       TEMP: folder,
+      TIDEGATE_TEST_TARBALLS: join(folder, "tarballs"),
       TIDEGATE_TEST_SEED: seed ?? env.TIDEGATE_TEST_SEED,
+      TIDEGATE_TEST_FULL: isFullSize ? "1" : undefined,
     };
     return runNode(args, variables, { timeoutMs: isInteractive ? undefined : timeoutMs });
   });

@@ -1,12 +1,12 @@
 // A configuration may have 100,000 overrides, usually in a CSV file. To keep answering requests, the service loads such
 // a file in a worker thread, and receives the result in pieces. These tests cover that load, the sizes that a file
-// may have, and reloads of the CSV file. sized(full, quick) picks the full count only for a release.
+// may have, and reloads of the CSV file. Only a release tests the full counts.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
-import { sized } from "tidegate-test-support/size";
+import { isRelease } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { inSlices } from "../../control/src/base/slices.ts";
 import { systemTimers } from "../../control/src/base/timers.ts";
@@ -37,7 +37,7 @@ const linesOf = (length: number, write: (index: number) => string) =>
   Array.from({ length }, (_, index) => `${write(index)}\n`).join("");
 
 test("the worker thread loads the same configuration as this thread", async () => {
-  const count = sized(100_000, 2_000);
+  const count = isRelease ? 100_000 : 2_000;
   const files = filesWithCsv(CSV_HEADER + linesOf(count, (index) => `org:${index},pro,`));
   const options = { directory: writeFiles(files), environment: { TIDEGATE_REGION: "eu" } };
 
@@ -48,7 +48,7 @@ test("the worker thread loads the same configuration as this thread", async () =
 });
 
 test("a file may have more than a MiB, and overrides with limits of their own", async () => {
-  const count = sized(100_000, 1_100);
+  const count = isRelease ? 100_000 : 1_100;
   const limits = "[{ algorithm: fixed-window, limit: 2, window: 1h }]";
   // At either count, the keys alone have 1.1 MB.
   const override = (index: number) =>
@@ -58,7 +58,7 @@ test("a file may have more than a MiB, and overrides with limits of their own", 
 });
 
 test("the import of thousands of Envoy rules is a valid file", async () => {
-  const count = sized(4_000, 100);
+  const count = isRelease ? 4_000 : 100;
   const rule = (index: number) =>
     `  - { key: customer, value: "${"c".repeat(99)}${index}", rate_limit: { unit: minute, requests_per_unit: 9 } }`;
   const directory = writeFiles({

@@ -1,7 +1,7 @@
 // The memory store (TypeScript) and the script in Redis (Lua) make the same decisions. A history is a random series of
 // calls and clock steps; holdEqual() runs it through both, and compares the answers field by field. The `with…`
 // functions add lists of keys, waiters, or steps aimed at edge cases. `sized(full, small)` is the number of histories
-// for a release and for other runs; `npm run explore -- differential RUNS` runs any number.
+// at the full size and in other runs; `npm run explore -- differential RUNS` runs any number.
 // Needs its own process: it is by far the slowest file at its full size.
 
 import assert from "node:assert/strict";

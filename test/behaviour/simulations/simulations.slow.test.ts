@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { SEED } from "tidegate-test-support/seed";
-import { sized } from "tidegate-test-support/size";
+import { isFullSize, sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { runSeed } from "./run-seed.ts";
 
@@ -23,7 +23,8 @@ for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {
   });
 }
 
-test("the seeds exercised every check", { tags: "release" }, () => {
+// A few seeds cannot reach them all.
+test.runIf(isFullSize)("the seeds exercised every check", { tags: "release" }, () => {
   for (const coordination of ["local", "central", "hybrid", "gossip"]) {
     for (const check of ["bound", "denials", "fairness", "answers"]) {
       assert.ok(checks.has(`${coordination}, ${check}`), `${coordination} is judged by ${check}`);

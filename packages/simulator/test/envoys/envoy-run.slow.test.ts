@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, type Scenario, simulate, validateScenario } from "tidegate-simulator";
-import { isRelease } from "tidegate-test-support/size";
+import { isFullSize } from "tidegate-test-support/size";
 import { test } from "vitest";
 
 const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
@@ -38,7 +38,7 @@ function unitsInFiveSeconds(timeline: readonly number[], fromSecond: number): nu
 
 for (const { fault, min, max } of FAULTS) {
   test(`${fault.fault}: five Envoys allow ${min} to ${max} times the limit`, async () => {
-    for (const seed of isRelease ? [1, 2, 3] : [1]) {
+    for (const seed of isFullSize ? [1, 2, 3] : [1]) {
       const configurations = {
         quota: { limits, envoys: { count: 5, distribution: "zipf" as const } },
       };

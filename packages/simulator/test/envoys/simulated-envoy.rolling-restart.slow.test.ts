@@ -4,7 +4,7 @@
 // stream.
 
 import assert from "node:assert/strict";
-import { isRelease } from "tidegate-test-support/size";
+import { isFullSize } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { createSeededRandom } from "../../src/world/seeded-random.ts";
 import { VirtualTime } from "../../src/world/virtual-time.ts";
@@ -87,7 +87,7 @@ async function sendTraffic({ demand, everyS }: Rollout, { time, random, fleet }:
   return { allowedBySecond, deniedShare: counts.denied / counts.all };
 }
 
-const SEEDS = isRelease ? [1, 2, 3, 4, 5] : [1];
+const SEEDS = isFullSize ? [1, 2, 3, 4, 5] : [1];
 
 for (const { everyS, gapS } of [
   { everyS: 10, gapS: 2 },

@@ -6,7 +6,7 @@
 // whole rate. Three seconds of load empty the bucket before a partition begins.
 
 import assert from "node:assert/strict";
-import { isRelease, sized } from "tidegate-test-support/size";
+import { isFullSize, sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
@@ -76,7 +76,7 @@ async function healAndAssertLimit(
 }
 
 const PARTITION_SECONDS = sized(20, 5);
-const SEEDS = isRelease ? [1, 2] : [1];
+const SEEDS = isFullSize ? [1, 2] : [1];
 
 for (const [name, sides] of Object.entries(SIDES)) {
   const tags = sides.length > 2 ? "long" : [];
