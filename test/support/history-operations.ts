@@ -20,6 +20,8 @@ export type Operation = (side: Side) => Promise<unknown>;
 const ID_OF_CHARGED_DENIAL = 3;
 /** A refund with this `id` leaves a record, so that it can be repeated. */
 const ID_OF_RECORDED_REFUND = 0;
+/** A refund with this `id` comes from a backlog, and has the time of its units. */
+const ID_OF_DATED_REFUND = 1;
 /** By the `id` of the step. */
 const RESETS = [
   { isOfOneLimit: false, previous: false },
@@ -50,6 +52,7 @@ export function operationOf(step: Step, index: number): Operation {
     case "block":
       return onKey(blockOrUnblockCommand);
     case "refund":
+      if (id === ID_OF_DATED_REFUND) return (side) => side.refundByTime(partOf(side), index);
       return onKey(refundCommand);
     case "reserve":
       return onKey(reserveCommand);

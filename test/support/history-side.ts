@@ -4,7 +4,8 @@
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import type { Receipt } from "../../packages/tidegate/src/algorithms/state/receipts.ts";
+import { isSliding } from "../../packages/tidegate/src/algorithms/spans.ts";
+import { type Receipt, TAKEN_LAST } from "../../packages/tidegate/src/algorithms/state/receipts.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
@@ -123,6 +124,23 @@ export class Side {
     const [receipt] = outcome.receipts;
     if (receipt !== undefined) this.#borrowed.add({ key, takenAt: outcome.at, receipt });
     return outcome;
+  }
+
+  /** Refunds units that were taken a part of a window ago, or more than a window. */
+  async refundByTime(part: Part, index: number): Promise<Outcome> {
+    const now = this.#clock.now();
+    const { cost, policy } = part;
+    const spans = policy.limits.map((limit) => {
+      const until = now + Math.round((limit.windowUs * (index % 6)) / 5);
+      return isSliding(limit) ? [{ units: cost, until }] : [];
+    });
+    const receipt = {
+      cost,
+      units: spans.map(() => cost),
+      marks: spans.map(() => TAKEN_LAST),
+      spans,
+    };
+    return this.store.run({ kind: "give", part, takenAt: TAKEN_LAST, receipt });
   }
 
   /** Checks the list of a step under an id, and remembers it for repeatList(). */

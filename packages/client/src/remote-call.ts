@@ -34,7 +34,7 @@ export interface CallHandlers<Result> extends QueueHints {
   /** Makes a change in the client's memory, if the service is unavailable and the policy's fallback is "local". */
   readonly local?: () => Promise<Result>;
   /** Runs if one of those two has answered, as soon as it is known what has become of the call at the service. */
-  readonly reconcile?: (ofFallback: Result, ofService: Sequel<Result>) => void;
+  readonly reconcile?: (ofFallback: Result, ofService: Sequel<Result>, askedAtMs: number) => void;
   /** The reservation that the call changes. The node that granted it may be the only one that has its permits. */
   readonly held?: GrantedHeld;
 }
@@ -60,11 +60,13 @@ export function toQueuedCall<Result>(
 /** Calls `reconcile` once it has both results of a call, in whichever order they arrive. */
 export class Reconciliation<Result> {
   readonly #reconcile: CallHandlers<Result>["reconcile"];
+  readonly #askedAtMs: number;
   #ofFallback: { readonly result: Result; readonly onDone: () => void } | undefined;
   #ofService: BatchAnswer | undefined;
 
-  constructor({ reconcile }: CallHandlers<Result>) {
+  constructor({ reconcile }: CallHandlers<Result>, askedAtMs: number) {
     this.#reconcile = reconcile;
+    this.#askedAtMs = askedAtMs;
   }
 
   /** Resolves when `reconcile` has run. */
@@ -88,7 +90,11 @@ export class Reconciliation<Result> {
     // The result of a reset is empty.
     const hasRun = answer !== NOT_RUN && answer.problem === undefined;
     const result = hasRun ? ((answer.result ?? null) as Result) : undefined;
-    this.#reconcile?.(this.#ofFallback.result, answer === LOST_ANSWER ? LOST : result);
+    this.#reconcile?.(
+      this.#ofFallback.result,
+      answer === LOST_ANSWER ? LOST : result,
+      this.#askedAtMs,
+    );
     this.#ofFallback.onDone();
   }
 }

@@ -5,6 +5,13 @@ import { LOST, type Sequel } from "../remote-call.ts";
 import { amountsOf, negate } from "./amounts.ts";
 import { idOfPart, type OwedUnits } from "./backlog.ts";
 
+interface CheckResults {
+  readonly ofFallback: Decision;
+  readonly ofService: Sequel<Decision>;
+  /** When the check was made. A sliding limit finds the units of a refund by this time. */
+  readonly askedAtMs: number;
+}
+
 /** Returns the requests that the fallback has counted, at their positions in the call. */
 export function findServed(
   requests: readonly CheckRequest[],
@@ -20,7 +27,7 @@ export function findServed(
 export function findOwedForCheck(
   requests: readonly CheckRequest[],
   id: string | undefined,
-  { ofFallback, ofService }: { ofFallback: Decision; ofService: Sequel<Decision> },
+  { ofFallback, ofService, askedAtMs }: CheckResults,
 ): OwedUnits[] {
   // Nobody can tell whether the service has charged it, and no unit may count twice.
   if (ofService === LOST) return [];
@@ -36,6 +43,8 @@ export function findOwedForCheck(
 
     // A retry under the caller's own id gets the charged answer, and so has paid already.
     const isOvercharged = isCharged && !ofFallback.allowed && id === undefined;
-    return isOvercharged ? { request, amounts: negate(amountsOf(request)) } : [];
+    return isOvercharged
+      ? { request, amounts: negate(amountsOf(request)), servedAtMs: askedAtMs }
+      : [];
   });
 }

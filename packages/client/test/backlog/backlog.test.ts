@@ -20,11 +20,13 @@ async function start(t: TestContext, options: Partial<ClientOptions> = {}) {
   const { url } = await serve(t, { policies });
   const network = { isRefusing: false, late: undefined as Promise<void> | undefined };
   const warnings: Warning[] = [];
+  const sentBodies: string[] = [];
   const client = connect(t, {
     url,
     telemetry: { onWarning: (warning) => void warnings.push(warning) },
     async fetch(to, init) {
       if (network.isRefusing) throw REFUSED;
+      sentBodies.push(String(init?.body));
       const response = await fetch(to, { ...init, signal: null });
       await network.late;
       return response;
@@ -36,7 +38,7 @@ async function start(t: TestContext, options: Partial<ClientOptions> = {}) {
   const other = connect(t, { url });
   const used = async () => (await other.usage(API)).limits[0]!.used;
   const expectUsed = (units: number) => eventually(async () => assert.equal(await used(), units));
-  return { client, other, network, warnings, used, expectUsed };
+  return { client, other, network, warnings, sentBodies, used, expectUsed };
 }
 
 test.for([
@@ -58,6 +60,20 @@ test.for([
 
   assert.equal(allowed, onServiceFailure === "local");
   await expectUsed(expected);
+});
+
+test("the refund of a late charge has the time of its check", async (t) => {
+  const options = { onServiceFailure: "deny", timeout: "50ms" } as const;
+  const { client, network, sentBodies } = await start(t, options);
+  const late = Promise.withResolvers<void>();
+  network.late = late.promise;
+
+  await client.check(API);
+  late.resolve();
+  await client.close();
+
+  const ageMs = Number(/"ageMs":(\d+)/.exec(sentBodies.join())?.[1]);
+  assert.ok(ageMs >= 45, `it is ${ageMs} ms old`);
 });
 
 test("a reservation that expires in an outage is owed, and then its difference", async (t) => {

@@ -1,6 +1,5 @@
 // The "totals" check. Once the store is back, its count of a key must be the units that were served. Only the requests
-// that timed out may be missing from it, or be counted although they were denied. Under "hybrid", so may the reports
-// that the network has lost.
+// that timed out may be missing from it, or be counted although they were denied.
 
 import { type CompiledLimit, costOf, nameOfPart, type Part, unitsOf } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -63,8 +62,7 @@ export class TotalsCheck {
 
       const { usage } = store.execute(({ memory }) => memory.run({ kind: "usage", part }));
       const { used } = usage!.limits[index]!;
-      const lost = store.unarrivedUnits.get(nameOfPart(part)) ?? 0;
-      if (used + lost < min || used > max) {
+      if (used < min || used > max) {
         const detail = `the store counts ${used} for "${nameOfPart(part)}", not ${min} to ${max}`;
         return { check: "totals", held: false, detail };
       }

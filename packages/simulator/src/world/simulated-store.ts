@@ -24,13 +24,6 @@ export interface SimulatedStoreOptions {
   readonly failovers: readonly { readonly keptUs: number }[];
 }
 
-/** A refund that could not name its units, and so gave back those that were taken last. */
-export interface Refund {
-  readonly counter: string;
-  readonly units: number;
-  readonly atUs: number;
-}
-
 /** The server that a planned failover promotes. */
 interface Standby {
   /** It receives the writes up to this time. */
@@ -51,9 +44,6 @@ export class SimulatedStore {
   keyUpdates = 0;
   /** By counter, the units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
-  readonly refunds: Refund[] = [];
-  /** By counter, the units of the charges without an id that were sent, and that it has neither run nor refused. */
-  readonly unarrivedUnits = new Map<string, number>();
   /** Whether the Lua scripts are cached. A new server lacks them, until a connection sends their text. */
   hasScripts = true;
 

@@ -11,16 +11,13 @@ import {
   type Command,
   CountFeed,
   markNotRun,
-  nameOfPart,
   type Outcome,
   type Part,
   partsOf,
   type RemoteStore,
-  wasNotRun,
 } from "tidegate/internal";
 import type { Direction } from "./simulated-network.ts";
 import type { SimulatedStore } from "./simulated-store.ts";
-import { addTo } from "./sums.ts";
 
 /** The largest batch and the timeout of a call are those of the Redis store. */
 const MAX_BATCH = 128;
@@ -61,21 +58,6 @@ export function connect(
     return connection.call("script", executeAndRead, publish);
   };
 
-  /** Nobody sends such a charge again, so the store notes whether it arrives. */
-  const sendCharge = (take: Extract<Command, { kind: "take" }>) => {
-    const countUnarrived = (sign: number) => {
-      for (const part of take.parts)
-        addTo(store.unarrivedUnits, nameOfPart(part), sign * part.cost);
-    };
-    countUnarrived(1);
-    const outcome = callScript(take.parts, () => {
-      countUnarrived(-1);
-      return executeCommand(store, take);
-    });
-    outcome.catch((error) => wasNotRun(error) && countUnarrived(-1));
-    return outcome;
-  };
-
   return {
     // It acts like a single Redis server that is always connected: it never sleeps, and has no locks to wait for.
     isServerless: false,
@@ -90,10 +72,7 @@ export function connect(
     check: (part) => callScript([part], () => executeCheck(store, part)),
     peek: (part) =>
       callScript([part], () => fromStore(store.execute(({ memory }) => memory.peek(part)))),
-    run: (command) =>
-      command.kind === "take" && command.chargeDenied
-        ? sendCharge(command)
-        : callScript(partsOf(command), () => executeCommand(store, command)),
+    run: (command) => callScript(partsOf(command), () => executeCommand(store, command)),
     ping: () => connection.call("plain", () => {}),
     announce: (limiter, ttlMs, roster) =>
       connection.call("plain", () => store.announce(limiter, ttlMs, roster)),
@@ -115,10 +94,6 @@ function executeCommand(store: SimulatedStore, command: Command): Outcome {
     ({ memory }) => memory.run(command),
     ({ done }) => (command.kind === "take" && done ? command.parts : []),
   );
-  if (command.kind === "give" && command.takenAt === Number.POSITIVE_INFINITY) {
-    const { part } = command;
-    store.refunds.push({ counter: nameOfPart(part), units: part.cost, atUs: store.time.nowUs });
-  }
   const decisions = outcome.decisions.map((decision) => fromStore(decision!));
   return { ...outcome, decision: fromStore(outcome.decision), decisions };
 }

@@ -4,10 +4,18 @@
 
 import { DAY_US } from "../platform/time-units.ts";
 import { chargeSpanCalendarWindow } from "./calendar-window/arithmetic.ts";
-import { advance, type CompiledLimit, consumed, resetAfterUs } from "./dispatch.ts";
+import { advance, type CompiledLimit, consumed, hasSpans, resetAfterUs } from "./dispatch.ts";
 import { chargeSpanFixedWindow } from "./fixed-window/arithmetic.ts";
-import { chargeSpanSlidingLog, spansOfSlidingLog } from "./sliding-log/arithmetic.ts";
-import { chargeSpanSlidingWindow, spansOfSlidingWindow } from "./sliding-window/arithmetic.ts";
+import {
+  chargeSpanSlidingLog,
+  giveSinceSlidingLog,
+  spansOfSlidingLog,
+} from "./sliding-log/arithmetic.ts";
+import {
+  chargeSpanSlidingWindow,
+  giveSinceSlidingWindow,
+  spansOfSlidingWindow,
+} from "./sliding-window/arithmetic.ts";
 import type { Span } from "./span.ts";
 import type { State } from "./state/state.ts";
 import { chargeSpanTokenBucket } from "./token-bucket/arithmetic.ts";
@@ -15,6 +23,11 @@ import { takeCountUpTo } from "./window-count.ts";
 
 /** The spans of one key, by limit. Those of a limit are in the order of their ends. */
 export type KeySpans = readonly (readonly Span[])[];
+
+/** Whether each unit counts for one window from its own time. */
+export function isSliding(limit: CompiledLimit): boolean {
+  return hasSpans(limit) || limit.algorithm === "sliding-log";
+}
 
 /** Returns the units in use, without permits. They are an estimate if the store has left out the entries. */
 export function spansOf(limit: CompiledLimit, state: State): Span[] {
@@ -56,6 +69,21 @@ export function chargeSpans(limit: CompiledLimit, state: State, spans: readonly 
     if (span.units > 0) charged += chargeSpan(limit, state, span);
   }
   return charged;
+}
+
+/**
+ * Gives units back to a sliding limit, unless they have expired. Each span frees the oldest units from its own time on,
+ * so that time may be a little early. If it freed later units, its own would stay in their place, and leave too soon.
+ * Lua twin: stores/redis/lua/return-units.lua.
+ */
+export function giveSpans(limit: CompiledLimit, state: State, spans: readonly Span[]): void {
+  for (const { units, until } of spans) {
+    if (until <= state.now) continue;
+
+    const since = until - limit.windowUs;
+    if (hasSpans(limit)) giveSinceSlidingWindow(limit, state, units, since);
+    else giveSinceSlidingLog(state, units, since);
+  }
 }
 
 function chargeSpan(limit: CompiledLimit, state: State, span: Span): number {

@@ -11,7 +11,7 @@
 // A `keyState` has the numbers of all limits of a key. A soft limit flags an excess instead of denying it.
 
 import { advance, type CompiledLimit, charge, give, markOf, take } from "../dispatch.ts";
-import { chargeSpans, type KeySpans } from "../spans.ts";
+import { chargeSpans, giveSpans, type KeySpans } from "../spans.ts";
 import { fullAtOf } from "../token-bucket/bucket-state.ts";
 import { refundAtPosition, refundIfLastInQueue, refundLastUnits } from "./bucket-refunds.ts";
 import type { EntryLog } from "./entry-log.ts";
@@ -26,6 +26,8 @@ export interface Receipt {
   readonly units: readonly number[];
   /** By limit: the mark that identifies its units. */
   readonly marks: readonly number[];
+  /** Only for a refund from a backlog. By limit: if it is sliding, spans on the store's clock replace its mark. */
+  readonly spans?: KeySpans;
   /** Only if a reservation holds the units: the start of the period in which they were taken (KeyHold.at). */
   readonly holdAt?: number | undefined;
   /** Whether the units were taken in local memory while the store was down, so that they must go back there. */
@@ -122,8 +124,11 @@ export function giveBack(
     if (units <= 0) continue;
 
     const { receipt, takenAt, isUndone } = returned;
+    const spans = receipt?.spans?.[index];
     if (receipt === undefined) {
       giveByTime(limit, state, units, takenAt, refunds?.[index]);
+    } else if (spans?.length) {
+      giveSpans(limit, state, spans);
     } else if (limit.algorithm !== "leaky-bucket") {
       giveByMark(limit, state, units, receipt.marks[index]!, refunds?.[index]);
     } else if (isUndone) {

@@ -1,7 +1,15 @@
 // The sums of a client count once, in the period of their time, whether or not the store is up.
 
 import assert from "node:assert/strict";
-import { createLimiter, fixedWindow, type Limiter, manualClock, tokenBucket } from "tidegate";
+import {
+  createLimiter,
+  fixedWindow,
+  type Limiter,
+  manualClock,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
 import { applyOwed, type OwedItem } from "tidegate/internal/service";
 import { test } from "vitest";
 import { ada, monthly, startNode } from "../../coordination/central/outage-node.ts";
@@ -38,6 +46,27 @@ const STARTS = {
     return node;
   },
 };
+
+for (const sliding of [slidingWindow, slidingLog]) {
+  test(`${sliding.name}: a refund frees the units of its time, although it took 30 ms to arrive`, async () => {
+    const clock = manualClock();
+    const api = { limits: [sliding({ limit: 100, window: "1m" })] };
+    const limiter = createLimiter<string>({ clock, policies: { api } });
+    for (const cost of [20, 5, 70]) {
+      await limiter.check({ ...ada, cost });
+      clock.advanceMs(10_000);
+    }
+
+    await applyOwed(limiter, "batch", [item(-5, { ageMs: 20_000 - 30 })]);
+
+    assert.deepEqual(await usedOf(limiter), [90]);
+    clock.advanceMs(31_000);
+    assert.deepEqual(await usedOf(limiter), [70]);
+    clock.advanceMs(10_000);
+    assert.deepEqual(await usedOf(limiter), [70]);
+    await limiter.close();
+  });
+}
 
 for (const [name, start] of Object.entries(STARTS)) {
   test(`${name}: a batch counts once, beyond the limit, and in its own periods`, async () => {

@@ -16,7 +16,7 @@ import {
   windowEnd,
 } from "../../../algorithms/dispatch.ts";
 import { maxOfSpans, type Span } from "../../../algorithms/span.ts";
-import { chargeSpans, type KeySpans, spansOf } from "../../../algorithms/spans.ts";
+import { chargeSpans, isSliding, type KeySpans, spansOf } from "../../../algorithms/spans.ts";
 import { periodStartOf } from "../../../algorithms/state/holds.ts";
 import { freshState } from "../../../algorithms/state/key-state.ts";
 import { TAKEN_LAST } from "../../../algorithms/state/receipts.ts";
@@ -30,7 +30,7 @@ import { isDoubtful } from "../backlog/entries.ts";
 import type { Circuits } from "../breaker/circuits.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
 import { countsInMemory } from "./fallback-counts.ts";
-import { findStepUs, isSliding } from "./unit-times.ts";
+import { findStepUs } from "./unit-times.ts";
 
 /** One limit of a key in this node's memory. */
 interface LocalCount {

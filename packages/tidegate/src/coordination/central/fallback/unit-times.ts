@@ -5,12 +5,7 @@
 // For example, the answers had a total of 90 at 12:00:01, and of 91 at 12:00:50. Under a window of a minute, 90 units
 // then leave at 12:01:01. The units of other nodes are dated by the answer that first shows them.
 
-import {
-  type CompiledLimit,
-  consumed,
-  hasSpans,
-  resetAfterUs,
-} from "../../../algorithms/dispatch.ts";
+import { type CompiledLimit, consumed, resetAfterUs } from "../../../algorithms/dispatch.ts";
 import {
   createSpan,
   cutSpan,
@@ -18,7 +13,7 @@ import {
   type WindowSpan,
 } from "../../../algorithms/sliding-window/window-span.ts";
 import type { Span } from "../../../algorithms/span.ts";
-import { spansOf } from "../../../algorithms/spans.ts";
+import { isSliding, spansOf } from "../../../algorithms/spans.ts";
 import type { State } from "../../../algorithms/state/state.ts";
 
 const PARTS = 20;
@@ -26,10 +21,6 @@ const PARTS = 20;
 /** Returns for how long answers can be noted as one; Infinity if the numbers of these limits tell all. */
 export function findStepUs(limits: readonly CompiledLimit[]): number {
   return Math.min(...limits.filter(isSliding).map(({ windowUs }) => windowUs / PARTS));
-}
-
-export function isSliding(limit: CompiledLimit): boolean {
-  return hasSpans(limit) || limit.algorithm === "sliding-log";
 }
 
 /** Returns when the units of a key's first answer were taken, the oldest first, as if they had come evenly. */

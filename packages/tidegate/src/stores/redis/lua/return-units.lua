@@ -12,6 +12,8 @@ local Ledger = require('ledger')
 local Numbers = require('numbers')
 local PeriodRecord = require('periods/record')
 local Refunds = require('refunds')
+local SlidingLog = require('sliding-log/arithmetic')
+local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
 
 local ReturnUnits = {}
@@ -56,6 +58,23 @@ local function giveToBucket(key, index, units, mark, takenAt)
   end
 end
 
+-- Gives units back to a sliding limit by their time, unless they have expired. Twin of giveSpans() in
+-- algorithms/spans.ts.
+local function giveSpans(limit, state, spans)
+  for at = 1, #spans, 2 do
+    local units, since = spans[at], spans[at + 1] - limit.windowUs
+    if spans[at + 1] > Call.now then
+      local rest
+      if limit.kind == 'sliding-log' then
+        rest = SlidingLog.giveSince(limit, state, units, since)
+      else
+        rest = SlidingWindow.giveSince(limit, state, units, since)
+      end
+      limit.algorithm.give(limit, state, rest, Numbers.NEVER)
+    end
+  end
+end
+
 local function giveToCounts(key, units, receipt, isRollback)
   local ledger = key.ledger and Ledger.open(key)
   if ledger and receipt.takenAt <= ledger.resetAt then
@@ -66,10 +85,13 @@ local function giveToCounts(key, units, receipt, isRollback)
     local limit, state = key.limits[index], key.states[index]
     local given = receipt.lacking and units - receipt.lacking[index] or units
     local mark = receipt.marks and receipt.marks[index]
+    local spans = receipt.spans and receipt.spans[index]
 
     limit.algorithm.advance(limit, state)
     if given > 0 and ledger and limit.isTokenBucket then
       giveToBucket(key, index, given, mark, receipt.takenAt)
+    elseif given > 0 and spans and #spans > 0 then
+      giveSpans(limit, state, spans)
     elseif given > 0 then
       limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback)
     end

@@ -217,6 +217,49 @@ for (const requests of [ada, [ada, { ...ada, key: "bob" }]]) {
   });
 }
 
+for (const name of ["sliding window", "log"] as const) {
+  test(`${name}: the refund of a late charge frees its own units, and not newer ones`, async () => {
+    const node = await startNode({ limits: [SHORT_LIMITS[name]], onStoreFailure: "deny" });
+    await node.countAllowed(20);
+    await settled();
+    node.clock.advanceMs(10_000);
+
+    await timeOut(node, () => node.limiter.check({ ...ada, cost: 5 }));
+    node.store.thaw();
+    node.store.set("up");
+    await settled();
+    node.clock.advanceMs(20_000);
+    await node.inOtherNode((other) => other.check({ ...ada, cost: 70 }));
+    await node.recover();
+    assert.deepEqual(await node.used(), [90]);
+
+    // The first 20 units have left, and then the time of the refunded ones has passed too.
+    node.clock.advanceMs(31_000);
+    assert.deepEqual(await node.used(), [70]);
+    node.clock.advanceMs(10_000);
+    assert.deepEqual(await node.used(), [70]);
+  });
+
+  test(`${name}: a refund that arrives after its units have left frees no others`, async () => {
+    const node = await startNode({ limits: [SHORT_LIMITS[name]], onStoreFailure: "deny" });
+    await timeOut(node, () => node.limiter.check({ ...ada, cost: 5 }));
+    node.store.thaw();
+    node.store.set("up");
+    await settled();
+    node.clock.advanceMs(30_000);
+    await node.inOtherNode((other) => other.check({ ...ada, cost: 70 }));
+
+    node.store.set("hung");
+    await node.timer.advanceMs(300);
+    assert.equal(node.store.calls.at(-1), "give");
+    node.clock.advanceMs(31_000);
+    node.store.thaw();
+    await node.recover();
+
+    assert.deepEqual(await node.used(), [70]);
+  });
+}
+
 test("a burst that a distant store answers too late is denied, and not charged", async () => {
   const node = await startNode({ onStoreFailure: "deny", timeout: "250ms" });
   await node.countAllowed(20);
