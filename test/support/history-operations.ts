@@ -43,7 +43,7 @@ export function operationOf(step: Step, index: number): Operation {
 
   switch (step.act) {
     case "check":
-      if (id === ID_OF_CHARGED_DENIAL) return onKey(chargeCommand);
+      if (id === ID_OF_CHARGED_DENIAL) return onKey((part) => chargeCommand(part, index));
       return async (side) => side.store.check(partOf(side));
     case "peek":
       return async (side) => side.store.peek(partOf(side));
@@ -97,8 +97,10 @@ export function operationOf(step: Step, index: number): Operation {
   }
 }
 
-function chargeCommand(part: Part): Command {
-  return { kind: "take", parts: [part], chargeDenied: true };
+/** Every other one has an id, as a report of "hybrid" may. The id has the cost, so that it often comes again. */
+function chargeCommand(part: Part, index: number): Command {
+  const record = index % 2 === 0 ? { id: `c${part.cost}`, ttlUs: part.policy.idTtlUs } : undefined;
+  return { kind: "take", parts: [part], chargeDenied: true, record };
 }
 
 function resetCommand(part: Part, id: number): Command {

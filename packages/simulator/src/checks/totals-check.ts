@@ -87,7 +87,9 @@ export class TotalsCheck {
 /** Whether the fallback counts, one store has all counts under the same limits, and no fault destroys any. */
 function keepsEveryUnit({ scenario, configuration }: RunSetup): boolean {
   const { coordination, options, policy } = configuration;
-  const usesStore = coordination === "central" || coordination === "hybrid";
+  // Under other limits, "hybrid" may lose the reports that it sends to a slow store.
+  const usesStore =
+    coordination === "central" || (coordination === "hybrid" && policy.limits.some(keepsPeriods));
   const counts = policy.onStoreFailure === "local" || policy.onStoreFailure === "share";
   const hasOneCount = !options.regions && !options.plans && !options.overrides;
 
@@ -95,6 +97,12 @@ function keepsEveryUnit({ scenario, configuration }: RunSetup): boolean {
     ({ fault, forgets, losesMs }) => !forgets && !losesMs && OUTAGES.includes(fault),
   );
   return usesStore && counts && hasOneCount && keepsData;
+}
+
+/** Repeats the limiter's rule on purpose. */
+function keepsPeriods(limit: CompiledLimit): boolean {
+  if (limit.algorithm !== "calendar-window") return false;
+  return limit.period === "month" || limit.period === "year" || limit.keepsPrevious === true;
 }
 
 const OUTAGES = ["store-refuses", "store-hangs", "store-freezes", "partition", "network", "reload"];

@@ -47,7 +47,10 @@ export class TakeCommands {
 
     if (requestId !== undefined) {
       const { decision } = outcome;
-      const ttlUs = ttlOfAnswer(requestId.ttlUs, decision, answers);
+      // A denial that is charged must not run again either.
+      const ttlUs = command.chargeDenied
+        ? requestId.ttlUs
+        : ttlOfAnswer(requestId.ttlUs, decision, answers);
       const request = { id: requestId.id, asked: identity, parts, ttlUs };
       this.#retries.record(request, decision.allowed ? "allowed" : "denied", answers, now);
     }

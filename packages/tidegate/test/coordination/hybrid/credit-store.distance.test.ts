@@ -6,7 +6,14 @@
 // was paid.
 
 import assert from "node:assert/strict";
-import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
+import {
+  calendarWindow,
+  type Decision,
+  fixedWindow,
+  type PolicyOptions,
+  tokenBucket,
+} from "tidegate";
+import { partsOf } from "tidegate/internal";
 import { describe, test } from "vitest";
 import { sendChecks } from "./credit-nodes.ts";
 import { COUNT_NODES_MS, createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
@@ -170,3 +177,52 @@ test.each(KINDS)(
     assert.equal(await nodes.left("quiet"), limit - 1, "the debt is paid at the end");
   },
 );
+
+describe("under a quota, with a store that is slower than the timeout", () => {
+  const limits = [calendarWindow({ limit: 100, per: "month" })];
+  const settings = { timeout: SHORT_TIMEOUT_MS, onStoreFailure: "local" } as const;
+
+  test.for([
+    { lost: "call", ofOthers: 0 },
+    { lost: "answer", ofOthers: 0 },
+    { lost: "denial", ofOthers: 95 },
+  ])("a request counts once although the network loses its $lost", async ({ lost, ofOthers }) => {
+    const nodes = createHybridNodes(limits, settings);
+    const { store } = nodes;
+
+    await fromAfar(nodes, async () => {
+      await openCircuitByLateAnswers(nodes);
+      const { run } = store;
+      store.run = (report) => {
+        store.run = run;
+        const [part] = partsOf(report);
+        run({ kind: "take", parts: [{ ...part!, cost: ofOthers }] });
+        if (lost !== "call") run(report);
+        store.set("down");
+        return new Promise(() => {});
+      };
+      assert.equal((await nodes.check("k", 7)).allowed, true);
+    });
+    // An ordinary denial is recorded for 10 s at most.
+    await nodes.timer.advanceMs(15_000);
+    store.set("up");
+    await nodes.timer.advanceMs(15_000);
+
+    const usage = await nodes.limiter.usage({ policy: "api", key: "k" });
+    assert.equal(usage.limits[0]!.used, ofOthers + 7);
+    await nodes.close();
+  });
+
+  test("a node stops once another has used up the quota", async () => {
+    const nodes = createHybridNodes(limits, settings, { count: 2 });
+    await nodes.check("k", 100, 1);
+
+    await fromAfar(nodes, async () => {
+      await openCircuitByLateAnswers(nodes);
+      await nodes.check("k");
+      await nodes.timer.advanceMs(1_000);
+      assert.equal((await nodes.check("k")).allowed, false);
+    });
+    await closeAfterLateAnswers(nodes);
+  });
+});
