@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { SEED } from "tidegate-test-support/seed";
 import { isFullSize, sized } from "tidegate-test-support/size";
 import { test } from "vitest";
+import failedSeeds from "../../fixtures/simulation-seeds.json" with { type: "json" };
 import { runSeed } from "./run-seed.ts";
 
 const SEEDS = sized(500, 8);
@@ -22,6 +23,11 @@ for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {
     }
   });
 }
+
+// Add each seed that `npm run explore -- simulations` finds to this list.
+test.for(failedSeeds)("the scenario of seed %i, which once failed", async (seed) => {
+  assert.equal((await runSeed(seed)).wrong, undefined);
+});
 
 // A few seeds cannot reach them all.
 test.runIf(isFullSize)("the seeds exercised every check", { tags: "release" }, () => {

@@ -80,7 +80,7 @@ export class CallWaits {
 
   /**
    * Whether a single round trip exceeds the timeout of these calls, and no load explains that. The database is then
-   * slow and not busy. If its answers counted as busy, each would let the next call wait beyond its timeout, without end.
+   * slow and not busy. If its answers counted as busy, each would let the next call wait beyond its timeout too.
    */
   isDatabaseTooSlow(calls: readonly WaitingCall[]): boolean {
     const { database, patienceMs } = this.#sources;
