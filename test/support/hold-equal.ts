@@ -9,6 +9,7 @@ import { InMemory } from "tidegate/internal";
 import { keptUntil } from "../../packages/tidegate/src/algorithms/calendar-window/periods/record.ts";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Outcome } from "../../packages/tidegate/src/ports/store.ts";
+import { createKeyNames } from "../../packages/tidegate/src/stores/redis/protocol/key.ts";
 import {
   createServerClock,
   type ManualClock,
@@ -24,6 +25,7 @@ import type { StoreProtocol } from "./stores.ts";
 
 /** The start of each history, in the middle of all windows. */
 export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;
+const PREFIX = "differential";
 const STEPS_PER_BURST = 4;
 const ACTS_OF_SEVERAL_TICKS: readonly Act[] = ["reset", "whole", "again"];
 
@@ -42,6 +44,8 @@ export interface ComparedStore {
   /** Passes the time of the clock on, before the calls that follow. Deletes the keys that expire by `expiredUs`. */
   setClock?(expiredUs?: number): Promise<unknown>;
   clear(): Promise<unknown>;
+  /** Only for Redis, which keeps the closed periods apart: the instants at which setClock() has deleted a count. */
+  deletionsOf?(policy: string, key: string): readonly number[];
 }
 
 /** Asserts that the other store gives the same results as memory. Returns the number of compared results. */
@@ -63,16 +67,26 @@ export async function holdEqual(
 
 async function onRedis(server: RedisServer, clock: ManualClock): Promise<ComparedStore> {
   await loadScripts(server, clock);
+  const nameOf = createKeyNames(PREFIX, undefined);
+  const deletionsByName = new Map<string, number[]>();
+
   return {
-    open: () => openManualRedis(server, clock, "differential"),
-    setClock(expiredUs) {
+    open: () => openManualRedis(server, clock, PREFIX),
+    async setClock(expiredUs = clock.now()) {
       // The clock and the calls of this tick share one packet, because sending takes half of the test's time.
       const { stream } = server.client;
       stream.cork();
       queueMicrotask(() => setImmediate(() => stream.uncork()));
-      return setRedisClock(server, clock.now(), expiredUs);
+
+      for (const name of await setRedisClock(server, clock.now(), expiredUs)) {
+        deletionsByName.getOrInsert(name, []).push(expiredUs);
+      }
     },
-    clear: () => server.client.flushdb(),
+    clear() {
+      deletionsByName.clear();
+      return server.client.flushdb();
+    },
+    deletionsOf: (policy, key) => deletionsByName.get(nameOf(policy, key)) ?? [],
   };
 }
 
@@ -128,9 +142,8 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
       if (isDeepStrictEqual(actual, expected)) continue;
 
       const latestUs = Math.max(...ticks.slice(0, index + 1).map((earlier) => earlier.us));
-      const [kept, expectedKept] = [actual, expected].map((results) =>
-        results.map((result) => withoutExpiredPeriods(result, latestUs)),
-      );
+      const kept = actual.map((result) => withoutExpiredPeriods(result, latestUs));
+      const expectedKept = expected.map((result) => withoutExpiredPeriods(result, latestUs));
       if (!isDeepStrictEqual(kept, expectedKept))
         yield { actual: kept, expected: expectedKept, place: `${label}, at ${us} us` };
     }
@@ -140,7 +153,8 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
   // Memory has deleted no key, so it may show leftovers that the other store has lost with an expired key.
   let hasDifferences = false;
   for await (const { actual, expected, place } of findDifferences({ expires: true })) {
-    assert.deepEqual(withoutLeftovers(actual), withoutLeftovers(expected), place);
+    const excused = actual.map((result, at) => excuseStarts(store, result, expected[at]));
+    assert.deepEqual(withoutLeftovers(excused), withoutLeftovers(expected), place);
     hasDifferences = true;
   }
 
@@ -156,18 +170,33 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
 /** A store may delete a period once that has expired, so it need not return if the clock steps back. */
 function withoutExpiredPeriods(result: unknown, latestUs: number): unknown {
   const { usage } = (result ?? {}) as Partial<Outcome>;
-  if (usage?.closedPeriods === undefined) return result;
+  if (usage === undefined) return result;
 
   const closedPeriods = usage.closedPeriods.filter((period) => keptUntil(period) > latestUs);
   return { ...(result as Outcome), usage: { ...usage, closedPeriods } };
 }
 
 /**
- * Until it is deleted, an unused key still shows its last choice, and old instants in receipts. It also has its last
- * limits, so that a change of them marks the start of its next period.
+ * An unused key has its last limits until it is deleted, so that a change of them marks the start of its next period.
+ * Returns the store's result with the start from memory, in each period during which the store has deleted the key.
  */
+function excuseStarts(store: ComparedStore, actual: unknown, expected: unknown): unknown {
+  const { usage } = (actual ?? {}) as Partial<Outcome>;
+  const inMemory = (expected ?? {}) as Partial<Outcome> & Decision;
+  if (usage === undefined || inMemory.usage === undefined) return actual;
+
+  const deletions = store.deletionsOf?.(inMemory.policy, inMemory.key) ?? [];
+  const closedPeriods = usage.closedPeriods.map((period, index) => {
+    const { start, end } = inMemory.usage!.closedPeriods[index] ?? period;
+    const wasDeleted = deletions.some((us) => Math.min(start, period.start) <= us && us <= end);
+    return wasDeleted ? { ...period, start } : period;
+  });
+  return { ...(actual as Outcome), usage: { ...usage, closedPeriods } };
+}
+
+/** An unused key still shows its last choice, and old instants in receipts, until it is deleted. */
 function withoutLeftovers(results: unknown): unknown {
-  const isLeftover = (name: string) => ["chosen", "marks", "start"].includes(name);
+  const isLeftover = (name: string) => ["chosen", "marks"].includes(name);
   return JSON.parse(
     JSON.stringify(results, (name, value) => (isLeftover(name) ? undefined : value)),
   );
@@ -178,7 +207,7 @@ async function loadScripts(server: RedisServer, clock: ManualClock): Promise<voi
   clock.setUs(START_US);
   await setRedisClock(server, clock.now());
 
-  const store = openManualRedis(server, clock, "differential");
+  const store = openManualRedis(server, clock, PREFIX);
   const policy = createPolicy("load", { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] });
   const part = { policy, key: "load", cost: 1 };
   await store.check({ policy, key: "load", cost: 1 });

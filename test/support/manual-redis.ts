@@ -32,14 +32,20 @@ const DELETE_EARLY_MS = EXPIRY_MARGIN_MS - ROUNDING_MS;
 
 /** Takes the time in µs, and the latest expiry to delete in ms. A key that has no expiry any more stays. */
 const SET_CLOCK = `redis.call('SET', '${CLOCK_KEY}', ARGV[1])
+local deleted = {}
 for _, key in ipairs(redis.call('ZRANGEBYSCORE', '${EXPIRIES_KEY}', '-inf', ARGV[2])) do
   redis.call('ZREM', '${EXPIRIES_KEY}', key)
-  if redis.call('PTTL', key) > 0 then redis.call('DEL', key) end
-end`;
+  if redis.call('PTTL', key) > 0 then
+    redis.call('DEL', key)
+    table.insert(deleted, key)
+  end
+end
+return deleted`;
 
-/** Sets the clock of the scripts, in microseconds, and deletes the keys that have expired by `expiredUs`. */
-export function setRedisClock(server: RedisServer, us: number, expiredUs = us): Promise<unknown> {
-  return server.client.eval(SET_CLOCK, 0, us, expiredUs / 1_000 + DELETE_EARLY_MS);
+/** Sets the clock of the scripts, in microseconds. Deletes the keys that have expired by `expiredUs`, and lists them. */
+export function setRedisClock(server: RedisServer, us: number, expiredUs = us): Promise<string[]> {
+  const latestExpiryMs = expiredUs / 1_000 + DELETE_EARLY_MS;
+  return server.client.eval(SET_CLOCK, 0, us, latestExpiryMs) as Promise<string[]>;
 }
 
 /** Opens a store whose scripts use the clock of setRedisClock. */

@@ -99,6 +99,19 @@ export function closedPeriodsContract(world: World): void {
     assert.deepEqual(await rowsOf(limiter), ["01-07 01-08 4"]);
   });
 
+  test("a check under another billing day leaves the previous total that usage has shown", async () => {
+    const { limiter, use } = await open({ limits: [month(100, { keepPrevious: true })] });
+    await use(7);
+    await goTo("02-25");
+
+    // January has ended before the period that began on 20 February, so it is not the one before.
+    const moved = { ...key, billingDay: 20 };
+    assert.equal((await limiter.usage(moved)).limits[0]!.previous, 0);
+    await limiter.check(moved);
+    assert.equal((await limiter.usage(moved)).limits[0]!.previous, 0);
+    assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 7"]);
+  });
+
   test("a move of the billing day closes the period, and its units still limit the key", async () => {
     const { limiter, use } = await open();
     await use(500);

@@ -13,6 +13,7 @@ import {
 } from "tidegate-test-support/histories";
 import { type ComparedStore, holdEqual } from "tidegate-test-support/hold-equal";
 import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
+import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
 import { beforeEach, describe, test } from "vitest";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
@@ -33,6 +34,7 @@ const HISTORIES = {
   ),
   refunds: withSomeEdges(withPlainLists(BUSY_REFUNDS)),
   "changing limits": withSomeEdges(withLists(CHANGING_LIMITS)),
+  "moving periods": MOVING_PERIODS,
   "units of an outage": withServed(CHANGING_LIMITS),
   waiters: withSomeEdges(withWaiters(CHANGING_LIMITS)),
 };
