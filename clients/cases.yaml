@@ -47,6 +47,8 @@
 #   sent                          returns the body of a method's last call to counted, optionally one having a word
 #   seen                          returns whether counted has had a call, a probe or a connection reset since the last
 #                                 service step
+#   withheld                      returns the count of answers to reserve that counted holds back, after the service
+#                                 step withhold. answerSoFar passes them on, and answer also all later ones
 #   scheduleMany                  schedules count jobs whose work ends at once, taking the requests in each in turn
 #   outcomes                      counts those jobs that are allowed or waiting
 #   inFlight                      bounds the number of reserve calls that gathering has held at one time
@@ -382,16 +384,71 @@ cases:
     - { check: { policy: queue }, expect: { allowed: true } }
 
   a forecast from before a reset denies no new job:
+    - open: {}
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - schedule: { job: first, policy: api }
     - schedule: { job: late, policy: api, maxWaitMs: 60000 }
     - { job: { job: late }, eventually: true, expect: { allowed: false } }
-    # One more round trip, so that no denial of these jobs is still on its way during the reset.
-    - { peek: { policy: api }, expect: { allowed: false } }
     - reset: { policy: api }
     - schedule: { job: next, policy: api, maxWaitMs: 60000 }
     - { job: { job: next }, eventually: true, expect: { allowed: true } }
     - finish: { job: first }
+    - finish: { job: next }
+
+  a denial that is in flight during a reset gives no forecast for a new job:
+    - open: { url: [counted] }
+    - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
+    - service: withhold
+    - schedule: { job: first, policy: api }
+    - { withheld: {}, eventually: true, expect: { count: 1 } }
+    - direct: { reset: { policy: api } }
+    - schedule: { job: next, policy: api, maxWaitMs: 60000 }
+    # Meanwhile, the new job joins the queue.
+    - { peek: { policy: api }, expect: { allowed: true } }
+    - service: answer
+    - { job: { job: next }, eventually: true, expect: { allowed: /./ } }
+    - { job: { job: next }, expect: { allowed: true } }
+    - finish: { job: first }
+    - finish: { job: next }
+
+  a denial that is in flight during a reset is not shared with a new job:
+    - open: { url: [counted] }
+    - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
+    - service: withhold
+    - schedule: { job: first, policy: api, maxWaitMs: 60000 }
+    - { withheld: {}, eventually: true, expect: { count: 1 } }
+    - direct: { reset: { policy: api } }
+    - schedule: { job: next, policy: api, maxWaitMs: 60000 }
+    - { peek: { policy: api }, expect: { allowed: true } }
+    - service: answer
+    - { job: { job: first }, eventually: true, expect: { allowed: false } }
+    - { job: { job: next }, eventually: true, expect: { allowed: /./ } }
+    - { job: { job: next }, expect: { allowed: true } }
+    - finish: { job: next }
+
+  a new job asks again if the pool gives it a denial from before its arrival:
+    - open: { url: [counted] }
+    # Two allowed jobs open the window for two calls. The third is denied by a block.
+    - service: withhold
+    - schedule: { job: first, policy: api, plan: pro }
+    - { withheld: {}, eventually: true, expect: { count: 1 } }
+    - schedule: { job: second, policy: api, plan: pro }
+    - { peek: { policy: api, plan: pro }, expect: { allowed: true } }
+    - service: answerSoFar
+    - { withheld: {}, eventually: true, expect: { count: 1 } }
+    - schedule: { job: third, policy: api, plan: pro }
+    - block: { policy: api, durationMs: 3600000 }
+    - service: answerSoFar
+    - { withheld: {}, eventually: true, expect: { count: 1 } }
+    - unblock: { policy: api }
+    - schedule: { job: next, policy: api, plan: pro, maxWaitMs: 60000 }
+    - { withheld: {}, eventually: true, expect: { count: 2 } }
+    - service: answer
+    - { job: { job: next }, eventually: true, expect: { allowed: /./ } }
+    - { job: { job: next }, expect: { allowed: true } }
+    - finish: { job: first }
+    - finish: { job: second }
+    - finish: { job: third }
     - finish: { job: next }
 
   a job does not wait behind one with another plan:

@@ -83,15 +83,17 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		case result.Allowed:
 			j.queues.planNextCall(j.waiter, result)
 			return result.Reservation, nil
+		case result.RetryAfter != Never && canOutwait(result.Decision, timeLeft):
+			if err := j.backOff(ctx, result, maxPause); err != nil {
+				return nil, err
+			}
+		case j.waiter.isNewerThan(result):
+			// The pool has given it the denial of an equal job's call, so it asks again.
 		case result.RetryAfter == Never:
 			return result.Reservation, nil
-		case !canOutwait(result.Decision, timeLeft):
-			j.queues.shareDenial(j.waiter, result.Decision)
+		default:
+			j.queues.shareDenial(j.waiter, result)
 			return result.Reservation, nil
-		}
-
-		if err := j.backOff(ctx, result, maxPause); err != nil {
-			return nil, err
 		}
 	}
 }

@@ -33,25 +33,8 @@ func (q *waitQueue) add(w *waiter) {
 	position := q.position(w)
 	q.waiters = slices.Insert(q.waiters, position, w)
 
-	if isLast := position == len(q.waiters)-1; isLast && q.canForecast(w) {
-		q.forecastNewcomer(w)
-	}
-}
-
-// forecastNewcomer is like applyForecast, for a job that arrives later. The forecast may be outdated by then, because
-// of a reset, a refund or a raised limit. So before it ends the job, it gets a new one if there is time.
-func (q *waitQueue) forecastNewcomer(w *waiter) {
-	denial, isLate := q.predictDenial(w)
-	if !isLate {
-		q.forecast.add(w, w.unitsIn(q))
-		return
-	}
-
-	canAskAgain := time.Now().After(q.nextForecastAt) && w.timeLeft() > q.planner.lastRoundTrip
-	if canAskAgain {
-		q.waiters[0].wakeUp() // its next denial brings the new forecast
-	} else {
-		w.endWith(denial)
+	if isLast := position == len(q.waiters)-1; isLast {
+		q.applyForecast(w, true)
 	}
 }
 
@@ -90,24 +73,37 @@ func (q *waitQueue) recordDenial(first *waiter, denied outcome) {
 
 	q.forecast = newForecast(first, first.unitsIn(q), firstTurn, denied.advice.pace)
 	q.nextForecastAt = denied.sentAt.Add(forecastTimePerJob * time.Duration(len(q.waiters)))
-	q.applyForecast(q.behind(first))
+	for _, w := range q.behind(first) {
+		q.applyForecast(w, w.isNewerThan(denied))
+	}
 }
 
 // resume ends the denied state, because a job is about to call the service.
 func (q *waitQueue) resume() { q.denial = nil }
 
-// applyForecast ends the jobs whose turn would come too late, and adds the others to the forecast.
-func (q *waitQueue) applyForecast(jobs []*waiter) {
-	for _, w := range jobs {
-		if !q.canForecast(w) {
-			continue
-		}
-		if denial, isLate := q.predictDenial(w); isLate {
-			w.endWith(denial)
-		} else {
-			q.forecast.add(w, w.unitsIn(q))
-		}
+// applyForecast ends a job whose turn would come too late, or adds it to the forecast.
+//
+// A newcomer has arrived after the denied call was sent. The forecast may be outdated by then, because of a reset, a
+// refund or a raised limit. So before it ends such a job, it gets a new one if there is time.
+func (q *waitQueue) applyForecast(w *waiter, isNewcomer bool) {
+	if !q.canForecast(w) {
+		return
 	}
+
+	denial, isLate := q.predictDenial(w)
+	switch {
+	case !isLate:
+		q.forecast.add(w, w.unitsIn(q))
+	case isNewcomer && q.canRenewForecast(w):
+		q.waiters[0].wakeUp() // its next denial brings the new forecast
+	default:
+		w.endWith(denial)
+	}
+}
+
+// canRenewForecast reports whether a new forecast is due, and a job can wait for the round trip that brings it.
+func (q *waitQueue) canRenewForecast(w *waiter) bool {
+	return time.Now().After(q.nextForecastAt) && w.timeLeft() > q.planner.lastRoundTrip
 }
 
 // canForecast reports whether the queue has a valid forecast, and the job is still waiting.

@@ -107,7 +107,8 @@ func (qs *waitQueues) recordDenial(w *waiter, denied outcome) {
 }
 
 // shareDenial also ends the equal jobs right behind a job that gives up. Otherwise each would call only to be denied.
-func (qs *waitQueues) shareDenial(w *waiter, denial Decision) {
+func (qs *waitQueues) shareDenial(w *waiter, denied outcome) {
+	denial := denied.Decision
 	if denial.OnlyHeld || len(w.requests) > 1 {
 		return
 	}
@@ -116,7 +117,7 @@ func (qs *waitQueues) shareDenial(w *waiter, denial Decision) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	for _, later := range w.queue.behind(w) {
-		if later.timeLeft() >= denial.RetryAfter || !later.hasEqualRequests(w) {
+		if later.timeLeft() >= denial.RetryAfter || later.isNewerThan(denied) || !later.hasEqualRequests(w) {
 			return
 		}
 		later.endWith(denial)

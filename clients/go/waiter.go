@@ -69,6 +69,9 @@ func (w *waiter) timeLeft() time.Duration { return max(0, w.maxWait-time.Since(w
 
 func (w *waiter) isOlderThan(other *waiter) bool { return w.arrival < other.arrival }
 
+// isNewerThan reports whether the job arrived after a call was sent. A reset in between may have outdated its denial.
+func (w *waiter) isNewerThan(result outcome) bool { return w.arrivedAt.After(result.sentAt) }
+
 // hasEqualRequests reports whether a decision for one of the waiters would serve the other as well.
 func (w *waiter) hasEqualRequests(other *waiter) bool {
 	return reflect.DeepEqual(w.requests, other.requests)

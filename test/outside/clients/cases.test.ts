@@ -96,6 +96,8 @@ function resetProxy(): void {
     isHung: false,
     isDelaying: false,
     delayed: [],
+    isWithholding: false,
+    withheld: [],
     bodies: [],
   });
 }
@@ -159,6 +161,8 @@ async function takeStep(client: ClientRun, step: Step): Promise<Fields> {
       return eventsSeenByProxy(client);
     case "sent":
       return lastCallSent(client, fields);
+    case "withheld":
+      return countWithheld(client);
     default:
       return askDriver(client, name, fields, step.repeatKey);
   }
@@ -240,6 +244,12 @@ function assertRequestCount(
 function eventsSeenByProxy(client: ClientRun): Fields {
   const eventsOfClient = addresses.proxy.events.filter(({ path }) => path.startsWith(client.path));
   return Object.fromEntries(eventsOfClient.map(({ kind }) => [kind, true]));
+}
+
+function countWithheld(client: ClientRun): Fields {
+  return {
+    count: addresses.proxy.withheld.filter(({ path }) => path.startsWith(client.path)).length,
+  };
 }
 
 /** Returns the body of the last call of `method` that contains the text `having`. */

@@ -22,7 +22,8 @@ class CallTimer:
         self._next_call_at = 0.0
 
     def record_denial(self, reply: Reply) -> None:
-        """Remember the pace of the limit, if it returns its units one by one."""
+        """Remember the round trip, and the pace of the limit if it returns its units one by one."""
+        self.last_round_trip = min(self.last_round_trip, time.monotonic() - reply.sent_at)
         if reply.pace.units == 1:
             self._seconds_per_unit = reply.pace.seconds
             self._pace_expires_at = reply.sent_at + PACE_VALID_SECONDS

@@ -62,13 +62,12 @@ class Job:
         `reserve` calls the service, `wake` ends the job's current pause, and `abandon` returns the cost and the permits
         of a reservation that is not used.
         """
-        arrived_at = time.monotonic()
         self._body = body
         self._queues = queues
         self._reserve = reserve
         self._abandon = abandon
-        self._waiter = Waiter(requests_in(body), deadline=arrived_at + max_wait, wake=wake)
-        self._hints = WaiterHints(client_id, arrived_at, request_count=len(self._waiter.requests))
+        self._waiter = Waiter(requests_in(body), max_wait, wake)
+        self._hints = WaiterHints(client_id, self._waiter.arrived_at, request_count=len(self._waiter.requests))
 
     def find_turn(self) -> Steps:
         """Return a reservation, or a denial."""
@@ -99,6 +98,8 @@ class Job:
                 self._queues.plan_next_call(self._waiter, reply)
                 return reply.decision
             if not _can_outwait(reply.decision, time_left):
+                if self._waiter.is_newer_than(reply):  # the pool has given it the reply to an equal job's call
+                    continue
                 self._queues.share_denial(self._waiter, reply)
                 return reply.decision
             yield self._back_off(reply, promised_pause)

@@ -93,7 +93,7 @@ class WaitQueues:
         allowed_at = reply.sent_at + denial.retry_after
         with self._lock:
             for waiter in queue.behind(first):
-                if waiter.deadline >= allowed_at or waiter.requests != first.requests:
+                if waiter.deadline >= allowed_at or waiter.is_newer_than(reply) or waiter.requests != first.requests:
                     return
                 waiter.end_with(replace(denial, crossed=[]))
 

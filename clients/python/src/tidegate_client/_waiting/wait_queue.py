@@ -51,17 +51,8 @@ class WaitQueue:
     def add(self, waiter: Waiter) -> None:
         """Insert a job by its arrival. The forecast counts jobs in order, so only a job at the end can join it."""
         insort(self.waiters, waiter)
-        if self.waiters[-1] is not waiter:
-            return
-
-        denial = self._predict_denial(waiter)
-        if denial is None:
-            self._add_to_forecast(waiter)
-        elif self._can_renew_forecast(waiter):
-            # A reset, a refund or a raised limit may have come since. The first job's next denial will show that.
-            self.waiters[0].wake()
-        else:
-            waiter.end_with(denial)
+        if self.waiters[-1] is waiter:
+            self._apply_forecast(waiter, is_newcomer=True)
 
     def remove(self, waiter: Waiter) -> None:
         """Remove a job, and wake the next one if this job was holding it up."""
@@ -93,11 +84,7 @@ class WaitQueue:
         self._forecast = Forecast(first_turn, units, reply.pace, units_ahead={first.queue_names: units})
         self._next_forecast_at = reply.sent_at + FORECAST_SECONDS_PER_JOB * len(self.waiters)
         for waiter in list(self.behind(first)):
-            late_denial = self._predict_denial(waiter)
-            if late_denial is None:
-                self._add_to_forecast(waiter)
-            else:
-                waiter.end_with(late_denial)
+            self._apply_forecast(waiter, is_newcomer=waiter.is_newer_than(reply))
 
     def resume(self) -> None:
         """End the denied state, because a job is about to call the service."""
@@ -125,6 +112,17 @@ class WaitQueue:
     def delay_before_call(self, waiter: Waiter) -> float:
         """Return the time for which a job should hold back its call. Only the first job follows the plan."""
         return self._timer.delay_before_call() if self.waiters[0] is waiter else 0
+
+    def _apply_forecast(self, waiter: Waiter, *, is_newcomer: bool) -> None:
+        """End a job whose turn would come too late, or count it. A newcomer arrived after the denied call was sent."""
+        denial = self._predict_denial(waiter)
+        if denial is None:
+            self._add_to_forecast(waiter)
+        elif is_newcomer and self._can_renew_forecast(waiter):
+            # A reset, a refund or a raised limit may have come since. The first job's next denial will show that.
+            self.waiters[0].wake()
+        else:
+            waiter.end_with(denial)
 
     def _predict_denial(self, waiter: Waiter) -> Decision | None:
         """Return the denial of a job if there is a forecast, and its turn would come after its deadline."""

@@ -1,10 +1,12 @@
 """A job of schedule(), as the wait queues see it."""
 
 import itertools
+import time
 from collections.abc import Callable
 
 from .._requests import Json, hash_choice
 from .._results import Decision
+from .reply import Reply
 
 QueueName = tuple[object, ...]
 
@@ -19,12 +21,13 @@ def _queue_name(request: Json) -> QueueName:
 
 
 class Waiter:
-    """Waiters are ordered by their arrival. `deadline` is by the monotonic clock."""
+    """Waiters are ordered by their arrival. `arrived_at` and `deadline` are by the monotonic clock."""
 
-    def __init__(self, requests: list[Json], deadline: float, wake: Callable[[], object]) -> None:
+    def __init__(self, requests: list[Json], max_wait: float, wake: Callable[[], object]) -> None:
         self.requests = requests
         self.queue_names = tuple(_queue_name(request) for request in requests)
-        self.deadline = deadline
+        self.arrived_at = time.monotonic()
+        self.deadline = self.arrived_at + max_wait
         self.wake = wake
         self.arrival = next(_arrivals)
         self.queue_name: QueueName | None = None
@@ -33,6 +36,10 @@ class Waiter:
 
     def __lt__(self, other: Waiter) -> bool:
         return self.arrival < other.arrival
+
+    def is_newer_than(self, reply: Reply) -> bool:
+        """Return whether the job arrived after a call was sent. A reset in between may have outdated its denial."""
+        return self.arrived_at > reply.sent_at
 
     def index_in(self, queue_name: QueueName) -> int:
         """Return the index of the request that belongs to a queue."""

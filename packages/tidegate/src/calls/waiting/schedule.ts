@@ -51,7 +51,6 @@ export interface ScheduleTime {
 export class JobScheduler {
   /** Everything that the jobs share, except for the calls of the limiter. */
   readonly #state: Omit<TurnContext, "calls">;
-  #nextArrival = 0;
   #limiterId: string | undefined;
 
   /** @param isShared whether other limiters share the counts. */
@@ -131,7 +130,7 @@ export class JobScheduler {
     const maxWaitUs = readMaxWaitUs(options);
     const nowUs = this.#state.clock.now();
     const waiter = createWaiter({
-      arrival: this.#nextArrival++,
+      arrival: this.#state.queues.countArrival(),
       requests: toRequestList(requests),
       queueNames,
       isList: isList(requests),

@@ -20,7 +20,7 @@ import type { WaiterAnswer } from "../reservations/waiters/waiter-answer.ts";
 import { startHeartbeat } from "./heartbeat.ts";
 import { type Job, wakeOnAbort } from "./job.ts";
 import type { OpenJobs } from "./open-jobs.ts";
-import type { Reply } from "./queues/calls-in-flight.ts";
+import { isNewerThan, type Reply } from "./queues/calls-in-flight.ts";
 import { timeLeftMs, type Waiter } from "./queues/wait-queue.ts";
 import { requeue } from "./requeue.ts";
 import { type WaitContext, WaitHistory } from "./turns/wait-history.ts";
@@ -81,6 +81,9 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
 
     const decision = withoutQueueFields(reply.answer);
     if (!keepsWaiting(decision, hint)) {
+      // An equal job has passed on a denial that may be outdated.
+      if (!decision.allowed && isNewerThan(waiter, reply)) continue;
+
       passOnLastReply(waiter, reply, decision);
       return decision;
     }
@@ -113,7 +116,7 @@ function passOnLastReply(waiter: Waiter, reply: Reply, decision: Decision): void
   if (decision.allowed) {
     waiter.queue?.recordReply(waiter, reply);
   } else {
-    waiter.queue?.outlook.shareDenial(waiter, decision, reply.askedUs);
+    waiter.queue?.outlook.shareDenial(waiter, decision, reply);
   }
 }
 
@@ -145,9 +148,10 @@ async function awaitSendTime(context: TurnContext, job: Job): Promise<"may-ask" 
 function askThroughQueue(context: TurnContext, job: Job, hint: WaiterHint) {
   const { queues, clock } = context;
   const askedUs = clock.now();
+  const { arrivals } = queues;
   return queues.ask(job.waiter, askedUs, async () => {
     const answer = await reserve(context, job, job.requests, { waiter: hint });
-    return { answer, askedUs, answeredUs: clock.now() };
+    return { answer, askedUs, answeredUs: clock.now(), arrivals };
   });
 }
 

@@ -3,11 +3,13 @@
 //
 // The evidence is the queue's last denial. It shows when the denied job can start, and at which rate the jobs behind
 // it can follow (forecast.ts). The forecast lasts until a job asks again, or until a job that it has counted leaves.
+//
+// A reset, a refund or a raised limit may come at any time after the denied call was sent, even before its answer. So
+// for a job that has arrived since, we prefer a new denial.
 
 import type { Decision } from "../../../decisions/decision.ts";
-import type { Step } from "../../reservations/waiters/denying-step.ts";
 import type { Sleeper } from "../sleeper.ts";
-import type { QueuedJob } from "./calls-in-flight.ts";
+import { isNewerThan, type QueuedJob, type Reply } from "./calls-in-flight.ts";
 import { Forecast } from "./forecast.ts";
 
 /** A forecast visits every waiter. To bound that work, the next one is delayed by this much for each of them. */
@@ -50,28 +52,40 @@ export class QueueOutlook {
     return this.#denial;
   }
 
-  /** Records the denial after which a job keeps waiting, and forecasts the turns of the jobs behind it. */
-  recordDenial(denied: JobInQueue, denial: Decision, step: Step, askedUs: number): void {
+  /**
+   * Records the denial after which a job keeps waiting, and forecasts the turns of the jobs behind it.
+   * @returns whether the head should ask again, for a job that has arrived during the call.
+   */
+  recordDenial(denied: JobInQueue, denial: Decision, reply: Reply): boolean {
+    const { answer, askedUs, answeredUs } = reply;
     this.#denial = denial;
     this.#forecast = undefined;
 
     // Held units and permits may come back at any time, so they allow no forecast.
-    if (denial.onlyHeld) return;
+    if (denial.onlyHeld) return false;
 
     // If the job asks again within the cooldown, a later denial will do for the forecast.
     const dueUs = askedUs + 1_000 * denial.retryAfterMs!;
-    if (dueUs < this.#cooldownEndUs) return;
+    if (dueUs < this.#cooldownEndUs) return false;
 
     const cost = plainCostOf(denied, this.#queueName);
-    this.#forecast = new Forecast({ dueUs, cost }, step);
+    const { stepUnits, stepUs } = answer;
+    this.#forecast = new Forecast({ dueUs, cost }, { stepUnits, stepUs });
     this.#forecast.add(denied, cost);
 
     this.#cooldownEndUs = askedUs;
+    let needsNewDenial = false;
     for (let job = denied.after; job; job = job.after) {
-      const late = this.#addToForecast(job);
-      if (late !== undefined) markLate(job, late);
+      if (isNewerThan(job, reply)) {
+        if (this.addNewcomer(job, answeredUs - askedUs) === "needs-new-denial")
+          needsNewDenial = true;
+      } else {
+        const late = this.#addToForecast(job);
+        if (late !== undefined) markLate(job, late);
+      }
       this.#cooldownEndUs += COOLDOWN_PER_WAITER_US;
     }
+    return needsNewDenial;
   }
 
   clearDenial(): void {
@@ -79,12 +93,13 @@ export class QueueOutlook {
   }
 
   /** Passes a denial that ends a wait on to the equal jobs right behind. Otherwise each would ask for it in turn. */
-  shareDenial(denied: JobInQueue, denial: Decision, askedUs: number): void {
+  shareDenial(denied: JobInQueue, denial: Decision, reply: Reply): void {
     // Others can use only an exact wait for a single key. The denial of a list has `parts`.
     if (denial.onlyHeld || denial.retryAfterMs === null || denial.parts) return;
 
-    const turnUs = askedUs + 1_000 * denial.retryAfterMs;
+    const turnUs = reply.askedUs + 1_000 * denial.retryAfterMs;
     for (let job = denied.after; job && job.untilUs < turnUs; job = job.after) {
+      if (isNewerThan(job, reply)) return;
       if (describeCostsAndLimits(job) !== describeCostsAndLimits(denied)) return;
       markLate(job, { denial, turnUs });
     }
@@ -95,7 +110,6 @@ export class QueueOutlook {
     const late = this.#addToForecast(job);
     if (late === undefined) return "waits";
 
-    // A reset, a refund or a raised limit may have come since the forecast. So we prefer a new one, if there is time.
     const mayForecastAgain = job.sinceUs >= this.#cooldownEndUs;
     const canAwaitCall = job.untilUs - job.sinceUs > roundTripUs;
     if (mayForecastAgain && canAwaitCall) return "needs-new-denial";

@@ -111,11 +111,13 @@ export class WaitQueue {
   }
 
   /** Records the denial by this queue's key after which a waiter keeps waiting. */
-  recordDenial(denied: Waiter, denial: Decision, { answer, askedUs }: Reply): void {
-    const { stepUnits, stepUs } = answer;
+  recordDenial(denied: Waiter, denial: Decision, reply: Reply): void {
+    const { stepUnits, stepUs } = reply.answer;
     // The denying limit lets `stepUnits` pass every `stepUs`. If that is a single unit, as in a bucket, it sets a pace.
-    if (stepUnits === 1) this.pacer.setPace(stepUs!, askedUs);
-    this.outlook.recordDenial(denied, denial, { stepUnits, stepUs }, askedUs);
+    if (stepUnits === 1) this.pacer.setPace(stepUs!, reply.askedUs);
+
+    const needsNewDenial = this.outlook.recordDenial(denied, denial, reply);
+    if (needsNewDenial) this.head?.sleeper.wake();
   }
 
   /** Returns the first waiter that has no call in flight. */

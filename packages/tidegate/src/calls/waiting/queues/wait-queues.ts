@@ -14,10 +14,21 @@ export class WaitQueues {
   /** The same queues, by "policy:key". */
   readonly #byKey = new Map<string, WaitQueue[]>();
   #size = 0;
+  #arrivals = 0;
 
   /** The number of waiters in all queues. */
   get size(): number {
     return this.#size;
+  }
+
+  /** The number of jobs so far. */
+  get arrivals(): number {
+    return this.#arrivals;
+  }
+
+  /** Returns the `arrival` of a new job. */
+  countArrival(): number {
+    return this.#arrivals++;
   }
 
   /**

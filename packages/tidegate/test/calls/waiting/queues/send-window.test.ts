@@ -19,6 +19,7 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { describe, test } from "vitest";
+import { createPolicy } from "../../../../src/policy/policy.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualTimer } from "../../../support/manual-timer.ts";
 import { createSharedStore } from "../../../support/shared-store.ts";
@@ -88,7 +89,15 @@ function createWorkers(limits: Limit[], options: Options = {}) {
   function scheduleMany(count: number): void {
     for (let job = 0; job < count; job += 1) schedule();
   }
-  return { timer, counts, started, schedule, scheduleMany, limiter: limiters[0]! };
+
+  /** Resets MAIL in the store at once, as a process beside it would. */
+  function resetElsewhere() {
+    return runInStore({
+      kind: "reset",
+      part: { policy: createPolicy("mail", { limits }), key: MAIL.key, cost: 0 },
+    });
+  }
+  return { timer, counts, started, schedule, scheduleMany, resetElsewhere, limiter: limiters[0]! };
 }
 
 // Throughput
@@ -280,6 +289,45 @@ test("a shadow policy and an unlimited key leave room for all jobs", async () =>
   await timer.advanceMs(12.5 * ROUND_TRIP_MS);
 
   assert.equal(started.length, 200);
+});
+
+// Denials that are in flight during a reset
+
+describe("a job that arrives after a reset is not denied by an earlier call", () => {
+  const HOURLY = [slidingLog({ limit: 5, window: "1h" })];
+  const IMPATIENT = { maxWait: "1m" } as const;
+
+  /** Another process resets the key while the answer to the first job's call is on its way. */
+  async function scheduleAroundReset(optionsOfFirst: ScheduleOptions): Promise<boolean> {
+    const { timer, schedule, limiter, resetElsewhere } = createWorkers(HOURLY);
+    await limiter.check({ ...MAIL, cost: 5 });
+
+    schedule(MAIL, optionsOfFirst);
+    await timer.advanceMs(0.75 * ROUND_TRIP_MS);
+    await resetElsewhere();
+    const next = schedule(MAIL, IMPATIENT);
+    await timer.advanceMs(5 * ROUND_TRIP_MS);
+    return (await next).allowed;
+  }
+
+  test("through a forecast", async () => assert.equal(await scheduleAroundReset({}), true));
+
+  test("if the first job gives up", async () =>
+    assert.equal(await scheduleAroundReset(IMPATIENT), true));
+
+  test("if equal jobs swap their answers", async () => {
+    const { timer, schedule, scheduleMany, limiter, resetElsewhere } = createWorkers(HOURLY);
+    // Two allowed jobs open the window for two calls. The third is denied by a block.
+    scheduleMany(3);
+    await timer.advanceMs(1.25 * ROUND_TRIP_MS);
+    limiter.block(MAIL, "1h");
+    await timer.advanceMs(1.5 * ROUND_TRIP_MS);
+
+    await resetElsewhere();
+    const next = schedule(MAIL, IMPATIENT);
+    await timer.advanceMs(5 * ROUND_TRIP_MS);
+    assert.equal((await next).allowed, true);
+  });
 });
 
 // Jobs that end while their call to the store is in flight
