@@ -42,7 +42,7 @@ for _, key in ipairs(redis.call('ZRANGEBYSCORE', '${EXPIRIES_KEY}', '-inf', ARGV
 end
 return deleted`;
 
-/** Sets the clock of the scripts, in microseconds. Deletes the keys that have expired by `expiredUs`, and lists them. */
+/** Sets the clock of the scripts, in microseconds. Deletes and returns the keys that have expired by `expiredUs`. */
 export function setRedisClock(server: RedisServer, us: number, expiredUs = us): Promise<string[]> {
   const latestExpiryMs = expiredUs / 1_000 + DELETE_EARLY_MS;
   return server.client.eval(SET_CLOCK, 0, us, latestExpiryMs) as Promise<string[]>;
