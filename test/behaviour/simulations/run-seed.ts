@@ -113,19 +113,16 @@ function timeoutProblems(
 
 /** Whether the traffic can make the store count as busy, so that calls wait for it beyond their timeout. */
 function mayQueue(
-  { network = {}, configurations, traffic, backend }: Scenario,
+  { configurations, traffic, backend }: Scenario,
   name: string,
   timeoutMs: number,
 ): boolean {
   const { limits } = configurations[name]!;
-  const { loss = 0 } = network;
 
-  // A store is busy from 50 calls in flight, or 25 reservations or calls with two units. A settlement that gets lost
-  // stays in flight for a second.
+  // A store is busy from 50 calls in flight, or 25 reservations or calls with two units.
   const isHeavy = backend !== undefined || limits.some(({ unit }) => unit === "tokens");
   const hasBusyStream = traffic.some(({ rate = 0, burst }) => {
-    const lostSettlements = backend === undefined ? 0 : 2 * loss * rate;
-    const inFlight = (rate * timeoutMs) / 1_000 + lostSettlements;
+    const inFlight = (rate * timeoutMs) / 1_000;
     return inFlight >= 50 || (isHeavy && burst !== undefined && burst.requests >= 25);
   });
 

@@ -101,7 +101,7 @@ export class CallQueue implements Load, CallSender {
     // Send first, so that no call is left behind if that throws.
     const result = kind.send(request);
     const call = new PendingCall(timeout, kind, request, this, weight, maxQueueMs);
-    this.#window.add(weight);
+    call.sentBefore = this.#window.add(weight);
     call.markSentAtOnce();
     return call.wait(result);
   }
@@ -169,7 +169,8 @@ export class CallQueue implements Load, CallSender {
     this.#window.recordAnswer();
     this.#answeredUpTo = call.sentAt;
 
-    if (this.#backlogBudget.hasBacklog || this.#window.keepsStoreBusy) this.#busyAnswers += 1;
+    const isBusy = this.#backlogBudget.hasBacklog || this.#window.keepsStoreBusy(call.sentBefore);
+    if (isBusy) this.#busyAnswers += 1;
   }
 
   // Waiting
@@ -222,7 +223,7 @@ export class CallQueue implements Load, CallSender {
       } else {
         call.markSentAfterWait(now);
         this.#waiting.chargeTurn(call);
-        this.#window.add(call.weight);
+        call.sentBefore = this.#window.add(call.weight);
         call.wait(kind.send(call.request));
       }
     } catch (error) {

@@ -19,6 +19,8 @@ export interface SendWindowOptions {
 export class SendWindow {
   readonly #options: SendWindowOptions;
   #inFlight = 0;
+  /** The weight of all calls so far. */
+  #sent = 0;
   #hasFailedSinceAnswer = false;
 
   constructor(options: SendWindowOptions) {
@@ -39,8 +41,13 @@ export class SendWindow {
     return this.#inFlight <= this.#size / 2;
   }
 
-  get keepsStoreBusy(): boolean {
-    return this.#inFlight >= BUSY_WEIGHT;
+  /**
+   * Whether the store was busy when it answered a call. Earlier calls that are still in flight do not count, because
+   * the network may have lost them, and a background call takes a second to time out.
+   * @param sentBefore the result of add() for that call.
+   */
+  keepsStoreBusy(sentBefore: number): boolean {
+    return this.#inFlight >= BUSY_WEIGHT && this.#sent - sentBefore >= BUSY_WEIGHT;
   }
 
   /** The weight in flight up to which waiting calls are sent. After a failure, only one at a time is put at risk. */
@@ -56,8 +63,11 @@ export class SendWindow {
     return Math.min(Math.max(scaled, MIN_WINDOW), MAX_WINDOW);
   }
 
-  add(weight: number): void {
+  /** Returns the weight of all earlier calls. */
+  add(weight: number): number {
     this.#inFlight += weight;
+    this.#sent += weight;
+    return this.#sent - weight;
   }
 
   remove(weight: number): void {
