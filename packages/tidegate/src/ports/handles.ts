@@ -37,9 +37,14 @@ interface StoreContent extends HandleContent {
   identity(): string;
 }
 
-/** @param options those of the function that made the store, for identityOf(). */
-export function wrapStore(protocol: AnyStore, options: object = {}): Store {
-  const identity = () => describeOptions(options);
+let anonymousStores = 0;
+
+/** @param options those of the function that made the store, for identityOf(). Without them, it equals no other. */
+export function wrapStore(protocol: AnyStore, options?: object): Store {
+  if (options === undefined) anonymousStores += 1;
+  const described = options ?? { serial: anonymousStores };
+
+  const identity = () => describeOptions(described);
   const content: StoreContent = { version: PROTOCOL_VERSION, protocol, identity };
   return { "~store": content };
 }
