@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
-import { patient } from "./patient.ts";
+import { patient } from "./patient-policies.ts";
 
 /** No unit returns during a test. */
 const upTo = (capacity: number) => ({

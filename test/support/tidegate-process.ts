@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { eventually } from "./eventually.ts";
 import { freePort } from "./free-port.ts";
+import { inheritTimeouts } from "./timeouts.ts";
 
 /** File of the `tidegate` command that runs the sources, for Node. */
 export const SOURCE_COMMAND = fileURLToPath(
@@ -108,7 +109,7 @@ async function startOnce(
   const adminPort = await freePort();
 
   const startedMs = performance.now();
-  const child = spawn(process.execPath, [...command, "--config", file], {
+  const child = spawn(process.execPath, [...inheritTimeouts(), ...command, "--config", file], {
     stdio: ["ignore", "ignore", "pipe"],
     env: {
       ...process.env,

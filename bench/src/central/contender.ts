@@ -5,7 +5,7 @@ import { Cluster, Redis } from "ioredis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
 import { createLimiter, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { AMPLE, BUCKET, FLEXIBLE, PING, SLIDING, WINDOW_MS } from "../first-example/settings.ts";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements, type Request } from "../process/answer.ts";

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RateLimiterPostgres } from "rate-limiter-flexible";
 import { createLimiter, fixedWindow, type Limit, tokenBucket } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { createPool } from "tidegate-test-support/postgres-server";
 import type { Effort } from "../benchmark.ts";
 import type { Measurement, Section } from "../report/section.ts";

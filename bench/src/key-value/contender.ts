@@ -2,7 +2,7 @@
 // a project with the packed library and the drivers, the URL of the server, and its process id.
 
 import { createRequire } from "node:module";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { answerMeasurements, type Request } from "../process/answer.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
 import { closedLoop } from "../process/load.ts";

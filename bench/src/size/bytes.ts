@@ -6,7 +6,7 @@ import { Redis } from "ioredis";
 import { RateLimiterMemory } from "rate-limiter-flexible";
 import { createLimiter, type LimiterOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { FLEXIBLE, WINDOW_MS } from "../first-example/settings.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { requireAllowed } from "../verify.ts";

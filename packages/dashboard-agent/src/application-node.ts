@@ -8,6 +8,7 @@
 
 import type { Limiter } from "tidegate";
 import { type StoreLink, shortFormLimiters } from "tidegate/internal";
+import { scaleTimeout } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   type ControlState,
@@ -102,7 +103,7 @@ export class ApplicationNode implements ProcessNode {
 
   async #leave(): Promise<void> {
     for (const cleanUp of this.#cleanups) cleanUp();
-    await this.#recorder.close(LAST_WRITE_TIMEOUT_MS);
+    await this.#recorder.close(scaleTimeout(LAST_WRITE_TIMEOUT_MS));
     await this.#cluster.close();
   }
 

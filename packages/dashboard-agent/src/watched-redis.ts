@@ -1,6 +1,7 @@
 // The node's calls to Redis. Their results show whether Redis answers, so the node needs no pings.
 
 import { describeRedisFault } from "tidegate/internal";
+import { scaleTimeout } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import { backgroundTimers, within } from "tidegate-control/base";
 
@@ -30,7 +31,7 @@ export class WatchedRedis implements RedisCommands {
       this.#unanswered += 1;
 
       // Two halves, so that one long stall of this process is not taken for an outage.
-      const waitHalf = () => within(TIMEOUT_MS / 2, backgroundTimers, reply);
+      const waitHalf = () => within(scaleTimeout(TIMEOUT_MS) / 2, backgroundTimers, reply);
       const isAnswered = (await waitHalf()) || (await waitHalf());
       if (!isAnswered) throw new Error("no answer");
 

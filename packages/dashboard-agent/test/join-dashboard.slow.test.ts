@@ -13,15 +13,14 @@ import { Redis } from "ioredis";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";
 import type { RedisStoreOptions } from "tidegate/redis";
 import { unpack } from "tidegate-control";
-import { backgroundTimers, systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
-import { EXTENSION_FACTOR, unhurried } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { runAtMost } from "tidegate-test-support/run-at-most";
+import { unhurried } from "tidegate-test-support/timeouts";
 import { Rolldown } from "tsdown";
-import { describe, test, vi } from "vitest";
+import { describe, test } from "vitest";
 import { allows, api, limitOf, policies, setUp, upTo, waitForLimit } from "./support.ts";
 
 const sumAllowed = (tallies: readonly { allowed: number }[]) =>
@@ -29,16 +28,11 @@ const sumAllowed = (tallies: readonly { allowed: number }[]) =>
 
 /**
  * A limiter that closes writes its last traffic to the history, but gives up if Redis is silent for a few seconds. A
- * busy machine can cause that, so this extends its timeouts. That affects all timers of the process, so no other test
- * may run meanwhile.
+ * busy machine can cause that, so this extends the timeouts. That affects the whole process, so no other test may run
+ * meanwhile.
  */
 async function closePatiently(...limiters: Limiter[]): Promise<void> {
-  for (const timers of [systemTimers, backgroundTimers]) {
-    const { after } = timers;
-    vi.spyOn(timers, "after").mockImplementation((ms, work) => after(EXTENSION_FACTOR * ms, work));
-  }
-  const closeAll = () => Promise.all(limiters.map((limiter) => limiter.close()));
-  await unhurried(closeAll).finally(vi.restoreAllMocks);
+  await unhurried(() => Promise.all(limiters.map((limiter) => limiter.close())));
 }
 
 const IN_TURN_WITH_REDIS = { skip: withoutRedis };

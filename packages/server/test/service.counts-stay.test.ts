@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { unwrapStore } from "tidegate/internal/service";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { type TestContext, test } from "vitest";
 import { runHere } from "./cli/support.ts";
 import { adminOf } from "./frontends/admin/support.ts";

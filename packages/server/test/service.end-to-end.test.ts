@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { status } from "@grpc/grpc-js";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
 import { accepted, load } from "./config/support.ts";
 import {

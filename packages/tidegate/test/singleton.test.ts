@@ -16,7 +16,7 @@ import { type clientIp, withRateLimit } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { afterEach, test } from "vitest";
 import { importCopy } from "./support/second-copy.ts";

@@ -11,8 +11,9 @@ import { DatabaseSync } from "node:sqlite";
 import { createLimiter, fixedWindow, manualClock, slidingLog } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, type TestContext, test, vi } from "vitest";
 import { createPolicy } from "../src/policy/policy.ts";
 import { SqlStore } from "../src/stores/sql/sql-store.ts";
@@ -100,7 +101,8 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
   const reasons: unknown[] = [];
   const limiter = createLimiter({
     store: sqliteStore({ directory: dirname(file) }),
-    policies: { api: { limits } },
+    // It is short, because this file extends all timeouts.
+    policies: { api: { limits, timeout: "2ms" } },
     telemetry: { onCircuitChange: ({ reason }) => reasons.push(reason) },
   });
   context.onTestFinished(() => limiter.close());
@@ -109,7 +111,7 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
   const writer = await startWriter(context, file);
   writer.kill("SIGSTOP");
   while (reasons.length === 0) assert.equal((await limiter.check(request)).source, "fallback");
-  assert.match(`${reasons[0]}`, /timeout of 250 ms/);
+  assert.match(`${reasons[0]}`, /timeout of 2 ms/);
 
   writer.kill("SIGKILL");
   await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
@@ -201,8 +203,6 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   const file = newDatabasePath();
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = openStore(context, dirname(file), clock);
-  // No call of a flood may time out in the queue.
-  store.patienceMs = () => Number.POSITIVE_INFINITY;
   const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
   const lasting = createPolicy("api", { limits });
   const flood = (from: number, length: number) =>

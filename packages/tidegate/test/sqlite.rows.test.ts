@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { manualClock, slidingLog } from "tidegate";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, type TestContext, test } from "vitest";
 import { createPolicy } from "../src/policy/policy.ts";
 import { SqlStore } from "../src/stores/sql/sql-store.ts";

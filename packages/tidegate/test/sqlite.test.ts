@@ -3,10 +3,10 @@
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { sqliteStore } from "tidegate/sqlite";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { sized } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test } from "vitest";
 import { equalsMemory, onDatabase } from "../../../test/behaviour/integration/database-suites.ts";
 import { raceWithKills } from "../../../test/behaviour/integration/race-with-kills.ts";

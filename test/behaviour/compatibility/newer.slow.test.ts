@@ -11,7 +11,7 @@ import { brotliCompressSync, crc32 } from "node:zlib";
 import { createLimiter, type Grant } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/step-store.ts";

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { concurrency, fixedWindow, leakyBucket, slidingLog, slidingWindow } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { nameTwins } from "tidegate-test-support/name-twins";
-import { patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { test } from "vitest";
 import { AGES, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 import { idsContract, reservationsContract } from "./reservations-contract.ts";

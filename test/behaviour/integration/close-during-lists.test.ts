@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import {
   type RedisCluster,
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, describe, test } from "vitest";
 
 beforeAll(extendTimeouts);

@@ -12,8 +12,8 @@ import { type DropInOptions, expressRateLimitStore, fastifyRateLimitStore } from
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { type TestContext, test, vi } from "vitest";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 

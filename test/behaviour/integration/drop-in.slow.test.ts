@@ -19,8 +19,8 @@ import {
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import {

@@ -11,13 +11,13 @@ import { concurrency, createLimiter, fixedWindow, type Limiter, leakyBucket } fr
 import { type RateLimitOptions, rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, describe, test } from "vitest";
 
 beforeAll(extendTimeouts);
 
-// extendTimeouts() stretches each delay of exactly 200 ms or 1 s, so these two durations must lead to neither.
 /** The time between two turns of the queue. */
 const PACE_MS = 60;
 /** A permit is renewed after a third of this, so it outlasts a stall of 2 s. */

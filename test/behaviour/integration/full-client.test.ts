@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { createClient } from "redis";
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts, unhurried } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts, unhurried } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test } from "vitest";
 import { Scene } from "../store-faults/scene.ts";
 

@@ -9,7 +9,7 @@ import { promisify } from "node:util";
 import { createLimiter, slidingWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { runAtMost } from "tidegate-test-support/run-at-most";
 import { startWatched } from "tidegate-test-support/sentinel";

@@ -6,7 +6,7 @@ import { postgresStore } from "tidegate/postgres";
 import { redisStore } from "tidegate/redis";
 import { sqliteStore } from "tidegate/sqlite";
 import { createClient } from "tidegate-client";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 
 const [url, coordination] = process.argv.slice(2) as [string, CoordinationName];
 

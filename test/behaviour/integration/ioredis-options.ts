@@ -8,13 +8,14 @@ import { createLimiter, type PolicyOptions, slidingWindow, tokenBucket } from "t
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
-import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import {
   type RedisCluster,
   type RedisServer,
   startRedis,
   startRedisCluster,
 } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, type TestContext, test, vi } from "vitest";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";

@@ -9,13 +9,13 @@ import express, { type RequestHandler } from "express";
 import { createLimiter } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import {
   type RedisCluster,
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import { assertDeniedListsHurtNobody, POLICIES } from "tidegate-test-support/shared-limits";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
 
 beforeAll(extendTimeouts);

@@ -12,9 +12,10 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test, vi } from "vitest";
 
 const LIMIT = 100;

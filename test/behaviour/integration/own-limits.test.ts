@@ -5,8 +5,9 @@
 import assert from "node:assert/strict";
 import { type CheckRequest, createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { test } from "vitest";
 
 const limitsOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { concurrency, slidingLog } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
-import { patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { test } from "vitest";
 import {
   AGES,

@@ -7,8 +7,8 @@ import { createLimiter, type Limiter } from "tidegate";
 import type { InternalTelemetry } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, describe, onTestFinished, test } from "vitest";
 import {
   check,

@@ -10,8 +10,8 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 
@@ -105,11 +105,8 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
     t.onTestFinished(extendTimeouts());
     const { port } = await startServer(t);
     const address = await startDelayProxy(t, port, { roundTripMs: 250 });
-    const { limiter, warnings } = openLimiter(
-      t,
-      { url: `redis://${address}` },
-      { timeout: "50ms" },
-    );
+    // Even extended, this timeout is far shorter than a round trip.
+    const { limiter, warnings } = openLimiter(t, { url: `redis://${address}` }, { timeout: "2ms" });
 
     await eventually(() => {
       void limiter.check(request);

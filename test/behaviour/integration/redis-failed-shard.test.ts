@@ -6,12 +6,13 @@
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts, patient, unhurried } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import {
   type RedisServer,
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
+import { extendTimeouts, unhurried } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test } from "vitest";
 import { connectRedis } from "../../../packages/tidegate/src/internal/redis.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";

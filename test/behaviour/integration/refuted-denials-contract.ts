@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type Limiter, TidegateError } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import type { TestStore } from "tidegate-test-support/stores";
 import { onTestFinished, test } from "vitest";
 import { AGES } from "./contract-policies.ts";

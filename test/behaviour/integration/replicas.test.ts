@@ -9,7 +9,7 @@ import { createClient, createClientPool, createCluster } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import {
   clusterArgs,
   meet,

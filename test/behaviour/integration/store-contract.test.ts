@@ -6,9 +6,9 @@ import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { memoryStore } from "tidegate";
 import { type RedisClient, redisStore } from "tidegate/redis";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll } from "vitest";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 

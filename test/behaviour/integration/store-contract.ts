@@ -15,7 +15,7 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import type { TestStore } from "tidegate-test-support/stores";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { concurrency, createLimiter, fixedWindow, type Requests } from "tidegate";
 import { type Reservations, wrapStore } from "tidegate/internal";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import type { TestStore } from "tidegate-test-support/stores";
 import { describe, onTestFinished, test } from "vitest";
 import { AGES } from "./contract-policies.ts";

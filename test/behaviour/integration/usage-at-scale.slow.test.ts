@@ -7,8 +7,9 @@ import { createLimiter, fixedWindow, type KeyUsage, type Limiter } from "tidegat
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
 

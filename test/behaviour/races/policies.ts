@@ -14,10 +14,7 @@ import {
 /** The longest possible window. */
 const CENTURY = "36500d";
 
-/**
- * The ttl of permits that are meant to expire during a test. A holder extends its permit after a third of it. That must
- * not be exactly 1 s, because the workers stretch every timer of 1 s to 30 s (extendTimeouts).
- */
+/** The ttl of permits that are meant to expire during a test. A holder extends its permit after a third of it. */
 export const TTL_MS = 3_300;
 
 /** The limit of each policy; the tightest one if it has several. */

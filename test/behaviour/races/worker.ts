@@ -12,7 +12,8 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import type { Answer, Ask, WorkerCalls } from "tidegate-test-support/worker-calls";
 import { BUDGETS, policies, QUOTAS } from "./policies.ts";
 

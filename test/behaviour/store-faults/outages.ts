@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
-import { unhurried } from "tidegate-test-support/patient";
+import { unhurried } from "tidegate-test-support/timeouts";
 import { blockProcess } from "./busy-start.ts";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
 

@@ -5,8 +5,8 @@
 
 import assert from "node:assert/strict";
 import type { Store } from "tidegate";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { runAtMost } from "tidegate-test-support/run-at-most";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 import { FAULTS, type Fault } from "./faults.ts";

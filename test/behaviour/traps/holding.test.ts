@@ -16,9 +16,10 @@ import {
 import { wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient, unhurried } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
+import { unhurried } from "tidegate-test-support/timeouts";
 import { test, vi } from "vitest";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";

@@ -11,7 +11,6 @@ import { createClient } from "redis";
 import { createLimiter, type Store } from "tidegate";
 import { unwrapStore } from "tidegate/internal/service";
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import {
   type RedisServer,
   startRedis,
@@ -19,6 +18,7 @@ import {
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import type { SharedTestStore } from "tidegate-test-support/stores";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, describe, type TestContext, test, vi } from "vitest";
 import { blockProcess } from "../store-faults/busy-start.ts";
 import { LIMIT, openLimiter, POLICIES } from "./redis-limiter.ts";

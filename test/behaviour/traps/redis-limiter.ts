@@ -2,7 +2,7 @@
 
 import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import type { TestContext } from "vitest";
 
 /** The limit of the policy `api`. Its window lasts a century, so no unit returns during a test. */

@@ -3,12 +3,12 @@
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import {
   type RedisServer,
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test } from "vitest";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";

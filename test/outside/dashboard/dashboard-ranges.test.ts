@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { type TestContext, test } from "vitest";
 import { at, createClock, startRecording } from "../../../packages/control/test/history/support.ts";
 import { adminOf, bucket } from "../../../packages/server/test/frontends/admin/support.ts";

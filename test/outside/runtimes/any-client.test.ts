@@ -13,7 +13,7 @@ import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy, type Weather } from "tidegate-test-support/fault-proxy";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import {
   type RedisServer,
   startRedis,
@@ -22,6 +22,7 @@ import {
 import { startRestFront, TOKEN } from "tidegate-test-support/rest-front";
 import { protocolOf } from "tidegate-test-support/stores";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, describe, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";

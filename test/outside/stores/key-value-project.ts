@@ -4,8 +4,6 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Store } from "tidegate";
 import { packPackages } from "tidegate-test-support/packed";
-import { includeCopy } from "tidegate-test-support/patient";
-import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { DynamodbClient } from "../../../packages/tidegate/src/stores/key-value/adapters/dynamodb-client.ts";
 import { DynamodbDatabase } from "../../../packages/tidegate/src/stores/key-value/adapters/dynamodb-database.ts";
@@ -42,13 +40,11 @@ export async function createProject() {
   // By its path, because the export condition of this process would lead to the sources.
   const load = (file: string) =>
     import(pathToFileURL(join(project.folder, "node_modules/tidegate/dist", `${file}.js`)).href);
-  const modules = await Promise.all([...Object.keys(DRIVERS), "internal/index"].map(load));
+  const modules = await Promise.all(Object.keys(DRIVERS).map(load));
   const packed = Object.assign({}, ...modules);
 
   const createStore = (entryPoint: EntryPoint, options: StoreOptions): Store =>
     packed[`${entryPoint}Store`](options);
-  const anyStore = protocolOf(createStore("memcached", { url: "memcached://127.0.0.1" }));
-  includeCopy(packed.systemTimer, anyStore as never);
 
   return {
     ...project,

@@ -3,8 +3,9 @@
 
 import assert from "node:assert/strict";
 import { concurrency } from "tidegate";
-import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { startPostgres } from "tidegate-test-support/postgres-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, type TestContext, test, vi } from "vitest";
 import {
   PostgresSession,

@@ -6,8 +6,9 @@
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { startPostgres } from "tidegate-test-support/postgres-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, test, vi } from "vitest";
 import { DataMark } from "../../../packages/tidegate/src/stores/sql/data-mark.ts";
 import { api, checkSource, LIMIT, limitersOn, usedUnits } from "./postgres-limiter.ts";

@@ -13,8 +13,9 @@ import { betterAuthStorage } from "tidegate/drop-in";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
-import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { createPool, startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, test, vi } from "vitest";
 import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import {

@@ -13,7 +13,7 @@ import {
 } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
-import { patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import type { TestContext } from "vitest";
 
 export const LIMIT = 2 ** 40;

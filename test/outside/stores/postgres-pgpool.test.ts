@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { postgresSchema } from "tidegate/postgres";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPgpool, startPostgres, startStandby } from "tidegate-test-support/postgres-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, test } from "vitest";
 import { checkSource, limitersOn, usedUnits } from "./postgres-limiter.ts";
 

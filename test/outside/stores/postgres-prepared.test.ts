@@ -8,8 +8,9 @@ import pg from "pg";
 import { fixedWindow } from "tidegate";
 import { postgresSchema } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, test, vi } from "vitest";
 import {
   PostgresSession,

@@ -5,11 +5,11 @@
 
 import assert from "node:assert/strict";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
 import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, test } from "vitest";
 import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";

@@ -17,9 +17,10 @@ import {
 import { connectRedis } from "tidegate/internal/redis";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { afterAll, beforeAll, type TestContext, test } from "vitest";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/control/src/cluster/through-redis.ts";

@@ -4,9 +4,9 @@
 // that change how a client queues or answers.
 
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { describe } from "vitest";
 import {
   ioredisClients,

@@ -15,8 +15,8 @@ import {
 import { attemptLogin, type LoginAttempt, loginPolicies } from "tidegate/login";
 import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { type TestContext, test } from "vitest";
 import { parse } from "yaml";
 

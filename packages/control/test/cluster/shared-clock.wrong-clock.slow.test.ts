@@ -4,9 +4,9 @@
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { test } from "vitest";
 import { startNode } from "../../../server/test/frontends/admin/support.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";

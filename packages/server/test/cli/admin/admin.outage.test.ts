@@ -7,9 +7,9 @@
 import assert from "node:assert/strict";
 import { ADMIN_TOKEN } from "tidegate-test-support/admin-token";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, describe, test } from "vitest";
 import { parse } from "yaml";
 import { createConfiguration } from "../../../src/configuration.ts";

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { test } from "vitest";
 import { burst, month, setUp, slidingPer } from "./deployments.ts";
 

@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { freePort } from "tidegate-test-support/free-port";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test } from "vitest";
 import { costing, limitsOf, serveEdge } from "./edge-service.ts";
 import { serveFiles } from "./support.ts";

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test } from "vitest";
 import {
   createManualStore,

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test } from "vitest";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";

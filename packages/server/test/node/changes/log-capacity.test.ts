@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { HeapBudget } from "tidegate-control";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test, vi } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";

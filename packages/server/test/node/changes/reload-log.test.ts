@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { runHere } from "../../cli/support.ts";

@@ -8,6 +8,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { wasNotRun } from "../../errors.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import type { Part, StoreContext } from "../../ports/store.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
@@ -85,7 +86,7 @@ export class Payments {
 
     // A payment has a longer timeout than the request, which waits only for its own, and not at all in an outage.
     if (store.route(part).isOpen) return undefined;
-    return waitAtMost(part.policy.timeoutMs, timer, payment);
+    return waitAtMost(scaleTimeout(part.policy.timeoutMs), timer, payment);
   }
 
   /** Cancels the planned payments of an account. */

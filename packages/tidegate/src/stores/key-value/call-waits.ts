@@ -3,10 +3,11 @@
 // again if its caller does still wait.
 
 import { POSTPONED } from "../../errors.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import type { Part } from "../../ports/store.ts";
 import { MAX_QUEUE_MS } from "../../ports/timer.ts";
-import type { QueuedCall, RowCall } from "../rows/row-calls.ts";
+import { type QueuedCall, type RowCall, timeoutMsOf } from "../rows/row-calls.ts";
 import type { Contention } from "./contention.ts";
 import { type DatabaseClient, FULL_LOAD } from "./database-client.ts";
 
@@ -24,8 +25,6 @@ interface WaitSources {
   readonly clock: SteadyClock;
   readonly database: DatabaseClient;
   readonly contention: Contention;
-  /** Returns the timeout of a call. */
-  readonly patienceMs: (call: RowCall) => number;
 }
 
 export class CallWaits {
@@ -42,9 +41,9 @@ export class CallWaits {
    * @param part its first part, which is the same object if the limiter sends the call again.
    */
   begin({ call, resolve, reject }: Omit<QueuedCall, "since">, part: Part | undefined): WaitingCall {
-    const { clock, patienceMs } = this.#sources;
+    const { clock } = this.#sources;
     const since = clock.steady();
-    const maxWaitMs = Math.max(part?.maxQueueMs ?? MAX_QUEUE_MS, patienceMs(call));
+    const maxWaitMs = Math.max(scaleTimeout(part?.maxQueueMs ?? MAX_QUEUE_MS), timeoutMsOf(call));
     if (part === undefined) return { call, since, maxWaitMs, resolve, reject };
 
     const leftUs = (this.#earlierDeadlines.get(part) ?? since) - since;
@@ -63,18 +62,18 @@ export class CallWaits {
 
   /** Returns the share of its timeout that a call has used up. */
   usedShare(waiting: WaitingCall): number {
-    const { clock, database, patienceMs } = this.#sources;
+    const { clock, database } = this.#sources;
     if (database.connecting !== undefined) return 0;
 
-    return (clock.steady() - this.#startOf(waiting)) / (1_000 * patienceMs(waiting.call));
+    return (clock.steady() - this.#startOf(waiting)) / (1_000 * timeoutMsOf(waiting.call));
   }
 
   /** A caller waits beyond its timeout if the store was busy by then, and has stayed so. */
   isLate(waiting: WaitingCall): boolean {
     if (this.usedShare(waiting) <= 1) return false;
 
-    const { clock, contention, patienceMs } = this.#sources;
-    const timeoutAt = this.#startOf(waiting) + 1_000 * patienceMs(waiting.call);
+    const { clock, contention } = this.#sources;
+    const timeoutAt = this.#startOf(waiting) + 1_000 * timeoutMsOf(waiting.call);
     return !contention.hasLastedSince(timeoutAt) || clock.steady() > this.#deadlineOf(waiting);
   }
 
@@ -83,10 +82,10 @@ export class CallWaits {
    * slow and not busy. If its answers counted as busy, each would let the next call wait beyond its timeout too.
    */
   isDatabaseTooSlow(calls: readonly WaitingCall[]): boolean {
-    const { database, patienceMs } = this.#sources;
+    const { database } = this.#sources;
     if (calls.length >= FULL_LOAD) return false;
 
-    return calls.every(({ call }) => database.latencyUs > 1_000 * patienceMs(call));
+    return calls.every(({ call }) => database.latencyUs > 1_000 * timeoutMsOf(call));
   }
 
   /**

@@ -2,6 +2,7 @@
 // it, and no timer does, so an idle limiter sends nothing. No check waits for it, or fails because of it.
 
 import { SECOND_US } from "../../platform/time-units.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import { afterSteps, BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
@@ -45,7 +46,8 @@ export class ExpiryTask {
 
   /** Waits a moment for a run, so that a short-lived process does its share of the work too. */
   async finish(): Promise<void> {
-    if (this.#running !== undefined) await waitAtMost(CALL_LIMIT_MS, systemTimer, this.#running);
+    if (this.#running !== undefined)
+      await waitAtMost(scaleTimeout(CALL_LIMIT_MS), systemTimer, this.#running);
   }
 
   async #run(): Promise<number> {

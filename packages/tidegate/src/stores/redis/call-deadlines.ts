@@ -6,6 +6,7 @@
 // takes a whole timeout longer than the last one did, and never because Redis is distant or steadily slow.
 
 import { MINUTE_US } from "../../platform/time-units.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { ScriptBatch } from "./protocol/batch.ts";
 
@@ -32,7 +33,7 @@ export class CallDeadlines {
     const isSuspended = Math.abs(askedAt - this.#suspendedAt) < SUSPENSION_US;
     if (this.#lagUs === undefined || isSuspended) return undefined;
 
-    return Math.ceil((askedAt + this.#lagUs) / 1_000 + batch.timeoutMs);
+    return Math.ceil((askedAt + this.#lagUs) / 1_000 + scaleTimeout(batch.timeoutMs));
   }
 
   recordReply(askedAt: number, redisTime: number): void {

@@ -6,6 +6,7 @@
 // - the store is starting, and its attempt is still connecting, as to a distant server.
 
 import { isBug } from "../../errors.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { storeUnavailable } from "./faults.ts";
 import { CALL_TIMEOUT_MS, CONNECTING_MS } from "./timeouts.ts";
@@ -60,7 +61,7 @@ export class Connecting {
     while (true) {
       // An attempt sends a ping (readiness.ts), whose timeout is as long as this one but began earlier. So a silent
       // server fails the attempt first, with an error that has the reason.
-      await waitAtMost(CALL_TIMEOUT_MS, timer, attempt.ended);
+      await waitAtMost(scaleTimeout(CALL_TIMEOUT_MS), timer, attempt.ended);
       rounds += 1;
 
       const needsAnotherRound = this.#needsNewAttempt || (isStoreStarting && attempt.isConnecting);

@@ -7,6 +7,7 @@
 
 import { ARRIVED_LATE, isBug } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
@@ -112,7 +113,7 @@ export class ScriptCalls {
   /** Returns only if the call was in time by our clock. Its next attempt then has no deadline. */
   #handleDrop({ askedAt, timeoutMs }: CallTimeout): void {
     const now = this.#options.clock.now();
-    if (now - askedAt >= timeoutMs * 1_000) throw ARRIVED_LATE;
+    if (now - askedAt >= scaleTimeout(timeoutMs) * 1_000) throw ARRIVED_LATE;
     this.deadlines?.suspend(now);
   }
 
@@ -144,7 +145,7 @@ export class ScriptCalls {
   /** Throws if the timeout has passed: the caller has given up, so the call must not run now. */
   throwIfTimedOut({ askedAt, timeoutMs, tick }: CallTimeout): void {
     const elapsedUs = this.#options.clock.now() - Math.max(askedAt, tick?.endedAt ?? 0);
-    if (elapsedUs >= 0 && elapsedUs < timeoutMs * 1_000) return;
+    if (elapsedUs >= 0 && elapsedUs < scaleTimeout(timeoutMs) * 1_000) return;
     throw new Error(`the timeout of ${timeoutMs} ms passed before the call could be sent again`);
   }
 

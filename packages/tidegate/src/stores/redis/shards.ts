@@ -8,6 +8,7 @@
 
 import { createHash } from "node:crypto";
 import { messageOf } from "../../platform/message-of.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
@@ -92,11 +93,13 @@ export class Shards {
 
   /** Returns the running test, or starts one. It also resolves if the test takes too long. */
   #joinTest(proxy: ShardOptions): Promise<unknown> {
-    this.#runningTest ??= waitAtMost(CALL_TIMEOUT_MS, proxy.timer, this.#test(proxy)).finally(
-      () => {
-        this.#runningTest = undefined;
-      },
-    );
+    this.#runningTest ??= waitAtMost(
+      scaleTimeout(CALL_TIMEOUT_MS),
+      proxy.timer,
+      this.#test(proxy),
+    ).finally(() => {
+      this.#runningTest = undefined;
+    });
     return this.#runningTest;
   }
 

@@ -9,6 +9,7 @@
 //   ping        the time of the last ping                                a number
 //   m:…         a mark of sql/data-mark.ts, which no call reads          a number
 
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import { MAX_TIMEOUT_MS } from "../../policy/policy-settings.ts";
 import type { CountFeed, KeyNumbers } from "../../ports/count-feed.ts";
 import { partsOf, withoutUnit } from "../../ports/parts.ts";
@@ -88,7 +89,11 @@ export function isReadOnly(call: RowCall): boolean {
 }
 
 /** Returns how long a call may wait in a store. A request must not be charged after its caller got another answer. */
-export function patienceMsOf(call: RowCall): number {
+export function timeoutMsOf(call: RowCall): number {
+  return scaleTimeout(unscaledTimeoutMsOf(call));
+}
+
+function unscaledTimeoutMsOf(call: RowCall): number {
   if (call.kind === "decide") return call.part.policy.timeoutMs;
   if (call.kind !== "take" || call.served) return MAX_TIMEOUT_MS;
   if (call.chargeDenied) return CHARGE_MS;

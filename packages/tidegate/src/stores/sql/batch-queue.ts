@@ -8,7 +8,7 @@
 import { POSTPONED } from "../../errors.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import { RowBatch } from "../rows/row-batch.ts";
-import type { QueuedCall, RowCall } from "../rows/row-calls.ts";
+import { type QueuedCall, type RowCall, timeoutMsOf } from "../rows/row-calls.ts";
 import { hasCaller } from "./lock-contention.ts";
 
 export interface SentBatch {
@@ -28,14 +28,11 @@ const USABLE_SHARE = 0.9;
 
 export class BatchQueue {
   readonly #clock: SteadyClock;
-  readonly #patienceMs: (call: RowCall) => number;
   #calls: QueuedCall[] = [];
   #busyAnswers = 0;
 
-  /** @param patienceMs returns the timeout of a call. */
-  constructor(clock: SteadyClock, patienceMs: (call: RowCall) => number) {
+  constructor(clock: SteadyClock) {
     this.#clock = clock;
-    this.#patienceMs = patienceMs;
   }
 
   get isEmpty(): boolean {
@@ -102,7 +99,7 @@ export class BatchQueue {
     const inTime: QueuedCall[] = [];
     for (const queued of calls) {
       const neededMs = msSince(queued.since) + transactionMs;
-      if (neededMs < USABLE_SHARE * this.#patienceMs(queued.call)) {
+      if (neededMs < USABLE_SHARE * timeoutMsOf(queued.call)) {
         inTime.push(queued);
       } else {
         queued.reject(POSTPONED);

@@ -4,6 +4,7 @@
 
 import { KeyUnavailableError } from "../../errors.ts";
 import { setNewest } from "../../platform/collections.ts";
+import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import { TRANSACTION_MS } from "./row-database.ts";
 
 /** More than a database has sessions. */
@@ -28,7 +29,7 @@ export class LockHolders {
       const firstSeenAt = this.#firstSeenAt.get(id) ?? readToUs;
       setNewest(this.#firstSeenAt, id, firstSeenAt, MAX_HOLDERS);
 
-      const isStuck = readFromUs - firstSeenAt >= 1_000 * TRANSACTION_MS;
+      const isStuck = readFromUs - firstSeenAt >= 1_000 * scaleTimeout(TRANSACTION_MS);
       if (isStuck) errors.set(row, createStuckError(id));
     }
     return errors;

@@ -59,10 +59,10 @@ test("a call that is handed back and sent again keeps the deadline of its caller
     clock: { steady: () => 1_000 * nowMs },
     database: { openedAt: 0 },
     contention: { hasLastedSince: () => true },
-    patienceMs: () => 100,
   } as never);
   const part = { maxQueueMs: 500 } as Part;
-  const send = () => waits.begin({ call: {}, resolve() {}, reject() {} } as never, part);
+  const call = { kind: "decide", part: { policy: { timeoutMs: 100 } } };
+  const send = () => waits.begin({ call, resolve() {}, reject() {} } as never, part);
 
   const first = send();
   nowMs = 300;

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingLog, slidingWindow, tokenBucket } from "tidegate";
 import { createMapDatabase } from "tidegate-test-support/map-database";
-import { extendTimeouts } from "tidegate-test-support/patient";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { KeyValueStore } from "../../../src/stores/key-value/key-value-store.ts";

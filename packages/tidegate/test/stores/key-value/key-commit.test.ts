@@ -5,7 +5,7 @@ import { createLimiter, fixedWindow, slidingLog } from "tidegate";
 import { type KeyValueDatabase, keyValueStore } from "tidegate/key-value";
 import { eventually } from "tidegate-test-support/eventually";
 import { createMapDatabase } from "tidegate-test-support/map-database";
-import { extendTimeouts } from "tidegate-test-support/patient";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test, vi } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { CENTURY, openNode, REQUEST, remainingOf } from "./support.ts";
@@ -131,7 +131,8 @@ test("a check whose read is answered after its timeout is not charged", async ()
   // An adapter that returns only true makes each check begin with a read.
   const compareAndSet: KeyValueDatabase["compareAndSet"] = async (key, change) =>
     Boolean(await database.compareAndSet(key, change));
-  const node = openNode({ get, compareAndSet }, { limits, timeout: "30ms" });
+  // Extended, this timeout lasts 30 ms.
+  const node = openNode({ get, compareAndSet }, { limits, timeout: "1ms" });
   await eventually(async () => assert.equal((await node.check(REQUEST)).source, "store"));
   const observer = openNode(database, { limits });
   const remaining = await remainingOf(observer);

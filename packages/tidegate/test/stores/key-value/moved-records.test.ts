@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { concurrency, fixedWindow } from "tidegate";
 import { createMapDatabase } from "tidegate-test-support/map-database";
-import { extendTimeouts } from "tidegate-test-support/patient";
 import { SEED } from "tidegate-test-support/seed";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { CENTURY, openNode, REQUEST, remainingOf } from "./support.ts";

@@ -7,7 +7,7 @@ import {
   type KeyValueStoreOptions,
   keyValueStore,
 } from "tidegate/key-value";
-import { patiently } from "tidegate-test-support/patient";
+import { patiently } from "tidegate-test-support/patient-policies";
 import { onTestFinished } from "vitest";
 
 /** A window that does not end during a test. */

@@ -9,7 +9,7 @@ import {
   testDatabase,
 } from "tidegate/key-value";
 import { createMapDatabase, type MapDatabase } from "tidegate-test-support/map-database";
-import { extendTimeouts } from "tidegate-test-support/patient";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, describe, test } from "vitest";
 import { openNode, REQUEST } from "./support.ts";
 

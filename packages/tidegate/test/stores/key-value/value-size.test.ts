@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { concurrency, createLimiter, fixedWindow, type PolicyOptions, slidingLog } from "tidegate";
 import { keyValueStore } from "tidegate/key-value";
 import { createMapDatabase } from "tidegate-test-support/map-database";
-import { extendTimeouts } from "tidegate-test-support/patient";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, test } from "vitest";
 import { openNode, REQUEST } from "./support.ts";
 

@@ -29,7 +29,11 @@ const LIMIT = 1_000_000;
 const TIMEOUT_MS = 1_000;
 /** The most calls that the store puts into one transaction. */
 const MAX_CALLS = 1_024;
-const policy = createPolicy("api", { limits: [fixedWindow({ limit: LIMIT, window: "36500d" })] });
+const policy = {
+  ...createPolicy("api", { limits: [fixedWindow({ limit: LIMIT, window: "36500d" })] }),
+  // The store measures a call's wait under load in real time. sql-store.overload.slow.test.ts covers that bound.
+  timeoutMs: Number.POSITIVE_INFINITY,
+};
 
 /** Its transactions do nothing until the test says so. */
 class ManualDatabase implements RowDatabase {
@@ -126,8 +130,6 @@ class History {
     this.#random = createSeededRandom(seed);
     vi.spyOn(systemTimer, "after").mockImplementation(this.#timer.after);
     this.#store = new SqlStore(this.#database);
-    // The store measures a call's wait under load in real time. sql-store.overload.slow.test.ts covers that bound.
-    this.#store.patienceMs = () => Number.POSITIVE_INFINITY;
   }
 
   /** Takes a random step, and compares the store with the model. */

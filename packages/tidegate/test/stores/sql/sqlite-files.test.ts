@@ -11,8 +11,9 @@ import { dirname, join } from "node:path";
 import { createLimiter, fixedWindow } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { patient } from "tidegate-test-support/patient-policies";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, type TestContext, test } from "vitest";
 import { COUNTS_FILE } from "../../../src/stores/sql/sqlite-files.ts";
 

@@ -2,7 +2,7 @@
 // This file handles the gRPC streams, one for each Envoy. QuotaNode divides the limits among them. It agrees with the
 // other nodes of the service through a shared log, in which each node claims its share.
 
-import { messageOf } from "tidegate/internal/platform";
+import { messageOf, scaleTimeout } from "tidegate/internal/platform";
 import { drawBytes, within } from "tidegate-control/base";
 import { type ClaimLog, QuotaNode } from "tidegate-envoy-quota";
 import { statusOf } from "../../../net/http2/error-status.ts";
@@ -109,7 +109,7 @@ export class QuotaService implements GrpcService {
     // Appends this node's claims to the shared log, and reads the entries after a position.
     const log: ClaimLog = async (text, after) => {
       const page = serviceNode.claims(text, after);
-      if (await within(LOG_TIMEOUT_MS, timers, page)) return page;
+      if (await within(scaleTimeout(LOG_TIMEOUT_MS), timers, page)) return page;
       throw new Error(`no answer within ${LOG_TIMEOUT_MS} ms`);
     };
 

@@ -1,6 +1,7 @@
 // Sends the entries of a node's backlog for one limiter, as background calls, and warns about those that are lost.
 
 import { MINUTE_US } from "../../../platform/time-units.ts";
+import { scaleTimeout } from "../../../platform/timeout-scale.ts";
 import { nameOfSmallest, partsOf } from "../../../ports/parts.ts";
 import type { Command, Outcome, Part } from "../../../ports/store.ts";
 import { reportCrossed } from "../../../ports/telemetry.ts";
@@ -64,7 +65,7 @@ export class BacklogSender implements Sender {
       await store.ping();
       return true;
     };
-    return (await waitAtMost(PING_MS, timer, ping()).catch(() => false)) === true;
+    return (await waitAtMost(scaleTimeout(PING_MS), timer, ping()).catch(() => false)) === true;
   }
 
   countLoss({ units = 0, refunds = 0, settlements = 0 }: Partial<Loss>): void {

@@ -9,6 +9,7 @@
 // If the calls may wait no longer than their timeout, that is their deadline: it is too late to send them from 40 ms
 // on, and only onDeadline() is called.
 
+import { scaleTimeout } from "../../../platform/timeout-scale.ts";
 import { STEPS } from "../../../ports/timer.ts";
 import type { Timing } from "./cohort-context.ts";
 
@@ -59,9 +60,9 @@ export class CohortTimer {
     const lastStepMs = Math.min(this.maxWaitMs / STEPS, extensionMs);
 
     this.#isOverdue = true;
-    this.#cancel = timer.after(extensionMs - lastStepMs, () => {
+    this.#cancel = timer.after(scaleTimeout(extensionMs - lastStepMs), () => {
       this.#isTooLateToSend = true;
-      this.#cancel = timer.after(lastStepMs, () =>
+      this.#cancel = timer.after(scaleTimeout(lastStepMs), () =>
         scheduler.afterTick(() => this.#listener.onDeadline()),
       );
     });
@@ -79,7 +80,7 @@ export class CohortTimer {
     const isLastFifth = step === STEPS;
     if (isLastFifth && this.#isTimeoutTheDeadline) this.#isTooLateToSend = true;
 
-    this.#cancel = timer.after(timeoutMs / stepCount, () => {
+    this.#cancel = timer.after(scaleTimeout(timeoutMs) / stepCount, () => {
       if (step < stepCount) {
         this.#awaitStep(step + 1);
       } else {

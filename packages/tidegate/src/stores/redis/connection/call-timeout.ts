@@ -6,6 +6,7 @@
 //
 // An abandoned call is rejected, and is never written afterwards.
 
+import { scaleTimeout } from "../../../platform/timeout-scale.ts";
 import { afterSteps, BACKGROUND } from "../../../ports/timer.ts";
 import { systemTimer } from "../../../runtime/system.ts";
 import { CALL_TIMEOUT_MS } from "../timeouts.ts";
@@ -26,11 +27,17 @@ export function startCallTimeout(
 
     // Even at 0 ms, this timer lets data be read that arrived while this process was busy.
     const restMs = Math.max(CALL_TIMEOUT_MS - waitMs, 0);
-    cancel = systemTimer.after(restMs, () => abandonUnanswered(client, call, writesAtStart));
+    cancel = systemTimer.after(scaleTimeout(restMs), () =>
+      abandonUnanswered(client, call, writesAtStart),
+    );
   };
 
   const options = client.keepsProcessAlive ? undefined : BACKGROUND;
-  let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), afterWait, options);
+  let cancel = systemTimer.after(
+    scaleTimeout(Math.min(waitMs, CALL_TIMEOUT_MS)),
+    afterWait,
+    options,
+  );
   return () => cancel();
 }
 

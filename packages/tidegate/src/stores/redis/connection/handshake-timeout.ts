@@ -2,6 +2,7 @@
 // accepted but never answered, or its server is loading data, and ioredis would pause for up to ten seconds. Only for
 // connections that Tidegate opens.
 
+import { scaleTimeout } from "../../../platform/timeout-scale.ts";
 import { BACKGROUND, type Timer } from "../../../ports/timer.ts";
 
 /** A tunnel accepts a connection at once, so the first answer can take two round trips. */
@@ -41,7 +42,7 @@ export function watchHandshakes(
     const destroyAfterReading = () => {
       cancelTimeout = timer.after(0, destroy);
     };
-    cancelTimeout = timer.after(MAX_SILENCE_MS, destroyAfterReading, BACKGROUND);
+    cancelTimeout = timer.after(scaleTimeout(MAX_SILENCE_MS), destroyAfterReading, BACKGROUND);
   }
 
   function beginHandshake(): void {

@@ -6,6 +6,7 @@
 import type { Cluster } from "ioredis";
 import { markNotRun } from "../../../errors.ts";
 import { messageOf } from "../../../platform/message-of.ts";
+import { scaleTimeout } from "../../../platform/timeout-scale.ts";
 import { waitAtMost } from "../../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../../runtime/system.ts";
 import { createSystemClock } from "../../../runtime/system-clock.ts";
@@ -164,7 +165,7 @@ export class OwnConnection implements RedisCommands {
   async #sendToSameNode(call: AbandonableCommand, [name, ...args]: string[]): Promise<unknown> {
     const node = this.#client.findNodeOf(call);
     if (node === undefined) throw new Error("the connection was closed during the call");
-    return waitAtMost(CALL_TIMEOUT_MS, systemTimer, node.call(name!, ...args));
+    return waitAtMost(scaleTimeout(CALL_TIMEOUT_MS), systemTimer, node.call(name!, ...args));
   }
 }
 
