@@ -1,15 +1,20 @@
-// Redis drops a check that reaches it after its timeout. The first tests use manual clocks on both sides, and the last
-// ones pause a real Redis under a limiter.
+// Redis drops a check that reaches it after its timeout. Both sides have manual clocks. The first tests call the store,
+// and the last ones a limiter.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow } from "tidegate";
-import { redisStore } from "tidegate/redis";
-import { eventually } from "tidegate-test-support/eventually";
+import { shareStore, wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { afterAll, beforeAll, describe, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { ARRIVED_LATE } from "../../../packages/tidegate/src/errors.ts";
+import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { adaptSend } from "../../../packages/tidegate/src/stores/redis/clients/any-client.ts";
+import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import {
+  createManualTimer,
+  settled,
+} from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { AGES } from "./contract-policies.ts";
 import { partOf, policyOf } from "./every-store.ts";
 
@@ -119,33 +124,74 @@ describe("a call that reaches Redis late", { skip: withoutRedis }, () => {
     assert.equal(await remainingAfterCheck(), 99 - 21);
   });
 
+  /** Opens a limiter whose checks time out while Redis is paused. It runs their calls at `resume()`. */
+  async function timeOutTwoChecks(onStoreFailure: "deny" | "allow" | "local", secondId?: string) {
+    const clock = createManualClock();
+    const timer = createManualTimer(clock);
+    const paused = Promise.withResolvers<void>();
+    let pause: Promise<void> | undefined;
+    let isClosed = false;
+    await server.client.flushdb();
+
+    const send = async (name: string, args: string[]) => {
+      if (isClosed) throw new Error("the connection is closed");
+      await pause;
+      void setRedisClock(server, clock.now(), 0);
+      return server.client.call(name, ...args);
+    };
+    const close = () => {
+      isClosed = true;
+    };
+    const remote = openManualRedis(server, clock, "late", undefined, { ...adaptSend(send), close });
+    const limiter = createLimiter({
+      store: wrapStore(shareStore(remote)),
+      policies: { api: { limits, onStoreFailure, timeout: "50ms" } },
+      clock,
+      // As in the service, the calls of all policies then get a deadline.
+      internal: { timer, maxQueueMs: 0 },
+      telemetry: { onWarning() {} },
+    });
+    const request = { policy: "api", key: "k" } as const;
+    assert.equal((await limiter.peek(request)).source, "store");
+
+    pause = paused.promise;
+    const checks = Promise.all([limiter.check(request), limiter.check(request, { id: secondId })]);
+    await settled();
+    await timer.advanceMs(100);
+    for (const { source } of await checks) assert.notEqual(source, "store");
+
+    /** Reads the count through another connection. */
+    async function readCharged(): Promise<number> {
+      const unit = { policy: createPolicy("api", { limits }), key: "k", cost: 0 };
+      return 100 - (await openManualRedis(server, clock, "late").peek(unit)).remaining;
+    }
+    return { limiter, request, resume: paused.resolve, readCharged };
+  }
+
   for (const [onStoreFailure, charged] of [
     ["deny", 0],
     ["allow", 2],
     ["local", 2],
   ] as const) {
     test(`is charged only if its request was served: ${onStoreFailure}`, async () => {
-      const policies = { api: { limits, onStoreFailure, timeout: "50ms" } };
-      const store = redisStore({ url: server.url });
-      // As in the service, the calls of all policies then get a deadline.
-      const internal = { maxQueueMs: 0 };
-      const limiter = createLimiter({ store, policies, internal, telemetry: { onWarning() {} } });
-      onTestFinished(() => limiter.close());
+      const { limiter, request, resume, readCharged } = await timeOutTwoChecks(onStoreFailure, "a");
+      resume();
 
-      // On a busy machine, the call before the pause may be slow, which makes the deadline lenient.
-      await eventually(async () => {
-        const request = { policy: "api", key: crypto.randomUUID() } as const;
-        assert.equal((await limiter.peek(request)).source, "store");
+      // The first read follows the late calls, and the second follows their repetition.
+      await limiter.usage(request);
+      await limiter.usage(request);
+      assert.equal(await readCharged(), charged);
+      await limiter.close();
+    });
 
-        process.kill(server.pid, "SIGSTOP");
-        await Promise.all([limiter.check(request), limiter.check(request, { id: "a" })]);
-        // The timeout of this call lets the deadline of the others pass.
-        await limiter.peek(request).finally(() => process.kill(server.pid, "SIGCONT"));
+    test(`is charged in the same way if its limiter is closing: ${onStoreFailure}`, async () => {
+      const { limiter, resume, readCharged } = await timeOutTwoChecks(onStoreFailure);
+      const closed = limiter.close();
+      await settled();
+      resume();
 
-        // The first read follows the late calls, and the second follows their repetition.
-        await limiter.usage(request);
-        assert.equal((await limiter.usage(request)).limits[0]!.used, charged);
-      });
+      await closed;
+      assert.equal(await readCharged(), charged);
     });
   }
 });

@@ -73,6 +73,8 @@ export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnectio
    * @param isWanted selects the policies. The calls of others may be dropped too, if they are sent together.
    */
   dropLateCalls?(isWanted: (policy: Policy) => boolean): void;
+  /** Waits for the calls in flight, for a second at most. Returns undefined if there are none. */
+  drain?(): Promise<unknown> | undefined;
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**
