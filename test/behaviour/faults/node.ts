@@ -154,20 +154,30 @@ async function closeInTime(limiter: Limiter): Promise<void> {
 
 async function closeAndReport(finished: Trial): Promise<NodeReport> {
   const { setup, load, limiter, circuits, calls, newcomers } = finished;
+
+  // Close before reading. A check that Redis has dropped as too late is sent again, and a read could overtake it.
+  await closeInTime(limiter);
+  finished.disconnect();
+  trial = undefined;
+  await readSums(setup, load);
+
+  const { modes, stallMs } = load;
+  return { modes, circuits, calls, newcomers, stallMs, unsettled: finished.unsettled };
+}
+
+/** Adds the count of SUM_KEY in Redis to the report of each failure policy. */
+async function readSums(setup: Setup, { modes }: Load): Promise<void> {
+  const { limiter, disconnect } = openLimiter(setup, {});
   for (const mode of setup.modes) {
-    load.modes[mode]!.sumRemaining = await eventually(async () => {
+    modes[mode]!.sumRemaining = await eventually(async () => {
       const decision = await limiter.peek({ policy: sumPolicyName(mode), key: SUM_KEY });
       if (decision.source !== "store") throw new Error(`peek: ${decision.source}`);
       return decision.remaining;
     });
   }
 
-  await closeInTime(limiter);
-  finished.disconnect();
-  trial = undefined;
-
-  const { modes, stallMs } = load;
-  return { modes, circuits, calls, newcomers, stallMs, unsettled: finished.unsettled };
+  await limiter.close();
+  disconnect();
 }
 
 /** The fault may begin once HOT_KEY is used up under each failure policy, and `hybrid` has given credit. */
