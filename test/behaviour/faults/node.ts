@@ -4,20 +4,17 @@
 
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { Redis } from "ioredis";
-import { createClient } from "redis";
 import { createLimiter, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
 import type { InternalTelemetry } from "tidegate/internal";
-import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { Load } from "./load.ts";
 import { takeOverMachine } from "./machine.ts";
+import { openStore } from "./open-store.ts";
 import {
   type Answer,
   type Ask,
   type CircuitEvent,
-  type Connection,
   monotonicMs,
   type NodeReport,
   type Order,
@@ -67,23 +64,6 @@ function policiesOf({ coordination, modes, timeoutMs }: Setup): Record<string, P
       ];
     }),
   );
-}
-
-/** Opens the connection as an application does. Tidegate does not close it. */
-function openStore(connection: Connection) {
-  if (connection.kind === "url") {
-    return { store: redisStore({ url: connection.url }), disconnect: () => {} };
-  }
-  const { port } = connection;
-  if (connection.kind === "ioredis") {
-    const client = new Redis({ port, autoResendUnfulfilledCommands: false });
-    client.on("error", () => {});
-    return { store: redisStore({ client }), disconnect: () => client.disconnect() };
-  }
-  const client = createClient({ socket: { port, host: "127.0.0.1" } });
-  client.on("error", () => {});
-  client.connect().catch(() => {});
-  return { store: redisStore({ client }), disconnect: () => client.destroy() };
 }
 
 function openLimiter(setup: Setup, telemetry: InternalTelemetry) {

@@ -1,33 +1,33 @@
 // A full batch leaves before the end of its tick. If the process is busy for the rest of it, that is no outage.
 
 import assert from "node:assert/strict";
-import { createLimiter, fixedWindow } from "tidegate";
-import { redisStore } from "tidegate/redis";
-import { eventually } from "tidegate-test-support/eventually";
+import { fixedWindow } from "tidegate";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { test } from "vitest";
-import { blockProcess } from "../store-faults/busy-start.ts";
+import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { partOf, policyOf } from "./every-store.ts";
 
 const TIMEOUT_MS = 200;
-const api = { limits: [fixedWindow({ limit: 1_000_000, window: "24h" })], timeout: TIMEOUT_MS };
+/** More than a batch holds. */
+const CHECKS = 200;
+const limits = [fixedWindow({ limit: 1_000, window: "24h" })];
+const part = partOf(policyOf(limits, { timeout: TIMEOUT_MS }), 1);
 
 test("a long tick leaves time to send a lost script again", {
   skip: withoutRedis,
 }, async (context) => {
   const server = await startRedis();
-  const store = redisStore({ url: server.url });
-  const limiter = createLimiter({ store, policies: { api }, telemetry: { onWarning() {} } });
-  context.onTestFinished(() => limiter.close().then(() => server.stop()));
-  const check = async () => (await limiter.check({ policy: "api", key: "k" })).source;
+  context.onTestFinished(server.stop);
+  const clock = createManualClock();
+  const store = openManualRedis(server, clock, "ticks");
+  await setRedisClock(server, clock.now());
+  await store.check(part);
 
-  // A busy machine may time out, so it tries again. Without the store's care, every try fails.
-  await eventually(async () => {
-    assert.equal(await check(), "store");
+  await server.client.script("FLUSH");
+  const checks = Promise.all(Array.from({ length: CHECKS }, () => store.check(part)));
+  clock.advanceMs(TIMEOUT_MS + 50);
+  await checks;
 
-    await server.client.script("FLUSH");
-    const sources = Promise.all(Array.from({ length: 200 }, check));
-    blockProcess(TIMEOUT_MS + 50);
-
-    assert.deepEqual(new Set(await sources), new Set(["store"]));
-  });
+  assert.equal((await store.check(part)).remaining, 1_000 - CHECKS - 2);
 });

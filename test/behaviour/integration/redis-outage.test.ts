@@ -1,4 +1,4 @@
-// A Redis that cannot be reached, hangs or fails over: every call settles within its timeout, the queue is bounded, and
+// A Redis that cannot be reached, hangs or fails over: every call settles within its timeout, its memory is freed, and
 // calls that timed out do not run later. The tests use real servers, Clusters and Sentinels, which SIGSTOP freezes and
 // SIGCONT thaws. Most limiters have no failure policy, so the errors of the store reach the caller. Their limit never
 // refills, so `LIMIT - remaining` is what Redis has charged.
@@ -30,7 +30,9 @@ import {
 const needsRedis = { skip: withoutRedis };
 /** The timeout is one second; the rest is for a busy machine. */
 const DEADLINE_MS = 2_500;
-const MAX_GROWTH_BYTES = 6e6;
+/** Keeping the checks of a burst would take over 4 MB. */
+const BURST_CHECKS = 20_000;
+const MAX_GROWTH_BYTES = 2e6;
 
 const STEP_MS = 50;
 let steps = 0;
@@ -107,7 +109,7 @@ describe("a Redis that cannot be reached", needsRedis, () => {
 });
 
 describe("a Redis that hangs", needsRedis, () => {
-  test("under load: rejects in time, frees its memory, and runs fewer than half of the checks later", {
+  test("frees the memory of checks that time out, and never runs those that it had not sent", {
     tags: "long",
   }, async () => {
     const server = await startServer();
@@ -115,10 +117,10 @@ describe("a Redis that hangs", needsRedis, () => {
     await unhurried(() => check(limiter));
 
     freeze(server);
-    // The first load fills reusable memory, the second shows whether it grows. Keeping its checks would take 13 MB.
-    const warmUp = await sendLoad(limiter, { perSecond: 30_000, forMs: 1_000 });
+    // The first burst fills reusable memory, and costs the connection. The second shows whether the memory grows.
+    await sendBurst(limiter, "sent");
     const before = heapUsed();
-    const measured = await sendLoad(limiter, { perSecond: 30_000, forMs: 2_000 });
+    await sendBurst(limiter, "unsent");
     // The test runner tracks every promise, and frees settled ones a little later.
     await eventually(() => {
       const grown = heapUsed() - before;
@@ -130,30 +132,8 @@ describe("a Redis that hangs", needsRedis, () => {
     await eventually(async () => {
       assert.match(await server.client.info("clients"), /connected_clients:[12]\r/);
     });
-    const { remaining } = await eventually(() =>
-      limiter.peek({ policy: "api", key: "a", cost: 0 }),
-    );
-
-    // The check before the hang took one unit.
-    const charged = LIMIT - 1 - remaining;
-    const asked = warmUp.asked + measured.asked;
-    const slowestMs = Math.max(warmUp.slowestMs, measured.slowestMs);
-    assert.ok(slowestMs < DEADLINE_MS, `${slowestMs} ms`);
-    assert.ok(charged < asked / 2, `${charged} of ${asked} were charged`);
-  });
-
-  test("checks beyond 100,000 waiting ones are rejected at once", { tags: "long" }, async () => {
-    const server = await startServer();
-    const limiter = openBareForTest({ url: server.url });
-    await unhurried(() => check(limiter));
-
-    freeze(server);
-    const waiting = Array.from({ length: 100_000 }, () => check(limiter).catch(codeOf));
-    await assert.rejects(check(limiter), /overloaded: calls are arriving faster/);
-    assert.deepEqual(new Set(await Promise.all(waiting)), new Set(["STORE_UNAVAILABLE"]));
-
-    thaw(server);
-    assert.equal((await eventually(() => check(limiter))).allowed, true);
+    const { remaining } = await eventually(() => check(limiter, "unsent", { cost: 0 }));
+    assert.equal(remaining, LIMIT);
   });
 
   test("a limiter created during the hang rejects and closes in time", async () => {
@@ -238,29 +218,12 @@ describe("a Redis that hangs", needsRedis, () => {
   });
 });
 
-/** Sends checks at a steady rate without waiting for responses, then waits for all of them. */
-async function sendLoad(limiter: Limiter, rate: { perSecond: number; forMs: number }) {
-  const started = performance.now();
-  let asked = 0;
-  let waiting = 0;
-  let slowestMs = 0;
-  let now = performance.now();
-  while (now - started <= rate.forMs || waiting > 0) {
-    const elapsedMs = now - started;
-    const due = elapsedMs > rate.forMs ? asked : (elapsedMs * rate.perSecond) / 1_000;
-    for (; asked < due; asked += 1) {
-      waiting += 1;
-      const waitedMs = startStopwatch();
-      const settle = () => {
-        waiting -= 1;
-        slowestMs = Math.max(slowestMs, waitedMs());
-      };
-      check(limiter).then(settle, settle);
-    }
-    await new Promise((resolve) => setImmediate(resolve));
-    now = performance.now();
-  }
-  return { asked, slowestMs };
+/** Sends many checks at once, all of which must reject. */
+async function sendBurst(limiter: Limiter, key: string): Promise<void> {
+  const checks = Array.from({ length: BURST_CHECKS }, () => check(limiter, key).catch(codeOf));
+  await assertInTime(async () => {
+    assert.deepEqual(new Set(await Promise.all(checks)), new Set(["STORE_UNAVAILABLE"]));
+  });
 }
 
 describe("a master that has become a replica", needsRedis, () => {

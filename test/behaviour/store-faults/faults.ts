@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { eventually } from "tidegate-test-support/eventually";
+import { unhurried } from "tidegate-test-support/timeouts";
 import { withHeapLimit } from "../../../packages/tidegate/test/support/heap-used.ts";
 import { blockProcess, connectsWhileBusy } from "./busy-start.ts";
 import {
@@ -21,6 +21,7 @@ import {
 } from "./outages.ts";
 import { LIMIT, type Node, type Scene } from "./scene.ts";
 import { failsForStuckKey } from "./stuck-key.ts";
+import { elapse, eventually } from "./time.ts";
 import { servesWithinLimit } from "./within-limit.ts";
 
 export interface Fault<Effect> {
@@ -38,12 +39,6 @@ export interface Fault<Effect> {
 
 /** Infers the type of a fault's effect. */
 const fault = <Effect = unknown>(definition: Fault<Effect>) => definition;
-
-/** Lets real time pass, for the rules that are about a span of it. */
-function elapse(ms: number): Promise<void> {
-  const end = performance.now() + ms;
-  return eventually(() => assert.ok(performance.now() > end));
-}
 
 /** With so small a heap, the flood exceeds the memory of the queue, however fast the store is. */
 const FLOOD_HEAP_BYTES = 64 * 2 ** 20;
@@ -100,15 +95,17 @@ export const FAULTS = {
   slowStart: fault<() => unknown>({
     title: "slow first connection",
     rule: "The first check waits for it, and is counted",
-    // A busy machine may still time out afterwards, so one of several attempts must succeed.
-    run: (scene, delay) =>
-      eventually(async () => {
-        const release = await delay();
-        const first = scene.open({ timeout: "100ms" }).take("k");
-        await elapse(200); // twice the timeout
+    async run(scene, delay) {
+      const release = await delay();
+      const first = scene.open({ timeout: "100ms" }).take("k");
+      await elapse(200); // twice the timeout
+
+      // The timeout must begin only now. Extended, it cannot pass on a busy machine.
+      await unhurried(async () => {
         await release();
         assert.equal(await first, "store");
-      }),
+      });
+    },
   }),
   busyStart: fault({
     title: "the process is busy while it connects",

@@ -2,16 +2,15 @@
 //
 // The store only sees its adapter, so each fault is a way in which an adapter on a Map misbehaves. The release tests
 // freeze and kill real servers.
+// Needs its own process: it replaces the timers.
 
 import { type KeyValueDatabase, keyValueStore } from "tidegate/key-value";
 import { createMapDatabase } from "tidegate-test-support/map-database";
-import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { faultSuite } from "./suite.ts";
+import { elapse } from "./time.ts";
 
 const DRIVER = "the driver's job";
 const NO_WARNING = "**no warning**";
-
-const delay = (ms: number) => new Promise<void>((resolve) => systemTimer.after(ms, resolve));
 
 function createSite() {
   const map = createMapDatabase(() => site.travel());
@@ -31,7 +30,7 @@ type Site = ReturnType<typeof createSite>;
 const failing =
   (message: string, operations: "all" | "writes") =>
   ({ adapter, map }: Site) => {
-    const fail = () => delay(1).then(() => Promise.reject(new Error(message)));
+    const fail = () => elapse(1).then(() => Promise.reject(new Error(message)));
     adapter.compareAndSet = fail;
     if (operations === "all") adapter.get = fail;
 
@@ -84,7 +83,7 @@ faultSuite(
 
     // Load and contention. The empty causes need no preparation.
     slow(site) {
-      site.travel = () => delay(25);
+      site.travel = () => elapse(25);
     },
     flood() {},
     hotKey() {},
@@ -92,7 +91,7 @@ faultSuite(
     // Before each write, another writer changes the value's stamps, which are its fifth field.
     locked(site) {
       site.adapter.compareAndSet = async (key, change) => {
-        await delay(1);
+        await elapse(10);
         rewrite(site, (value) => value.split("\t").with(4, crypto.randomUUID()).join("\t"));
         return site.map.compareAndSet(key, change);
       };
@@ -115,6 +114,5 @@ faultSuite(
         map.counts.reads + map.counts.writes,
     reopened: "no own connection",
   },
-  // The tags of the faults that take seconds.
-  ["long"],
+  { slowTags: ["long"], isInProcess: true },
 );

@@ -7,10 +7,9 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
-import { eventually } from "tidegate-test-support/eventually";
 import { unhurried } from "tidegate-test-support/timeouts";
-import { blockProcess } from "./busy-start.ts";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
+import { eventually, freezeProcess } from "./time.ts";
 
 /** Longer than the second after which a process counts as frozen, and than the first delays of a serverless store. */
 const FREEZE_MS = 1_500;
@@ -117,7 +116,7 @@ export async function recoversWhileFrozen(
   await node.warns("TIDEGATE_STORE_UNAVAILABLE");
 
   await repair();
-  blockProcess(FREEZE_MS);
+  freezeProcess(FREEZE_MS);
 
   assert.equal(await unhurried(() => node.take("k")), "store");
   assert.equal(node.messagesOf("TIDEGATE_STORE_BACK").length, 1);

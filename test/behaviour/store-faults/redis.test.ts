@@ -93,7 +93,6 @@ describe("Redis", { skip: withoutRedis }, () => {
         return /Set appendonly yes/;
       },
     },
-    // The tags of the faults that take seconds.
-    ["long"],
+    { slowTags: ["long"] },
   );
 });

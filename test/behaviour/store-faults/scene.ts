@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type PolicyOptions, type Store, type Warning } from "tidegate";
-import { eventually } from "tidegate-test-support/eventually";
+import { eventually } from "./time.ts";
 
 /** The units of each key. */
 export const LIMIT = 1_000;

@@ -2,6 +2,7 @@
 //
 // SQLite has no server, so the faults come from the file system or from a second connection to the file. In the table
 // below, a function causes its fault, a text says why the rule does not apply, and an object names a test elsewhere.
+// Needs its own process: it replaces the timers.
 
 import {
   chmodSync,
@@ -154,6 +155,5 @@ faultSuite(
       () =>
         Number(existsSync(`${file}-wal`)),
   },
-  // The tags of the faults that take seconds.
-  ["long"],
+  { slowTags: ["long"], isInProcess: true },
 );

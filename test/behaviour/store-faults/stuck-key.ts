@@ -1,8 +1,8 @@
 // A transaction that stays open is an outage for the key that it has locked, and for no other.
 
 import assert from "node:assert/strict";
-import { eventually } from "tidegate-test-support/eventually";
 import type { Scene } from "./scene.ts";
+import { eventually } from "./time.ts";
 
 export async function failsForStuckKey(
   scene: Scene,

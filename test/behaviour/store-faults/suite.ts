@@ -11,6 +11,7 @@ import { describe, type TestContext, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 import { FAULTS, type Fault } from "./faults.ts";
 import { Scene } from "./scene.ts";
+import { useVirtualTime } from "./time.ts";
 
 type Name = keyof typeof FAULTS;
 type EffectOf<Key extends Name> = (typeof FAULTS)[Key] extends Fault<infer Effect> ? Effect : never;
@@ -29,27 +30,36 @@ export type Causes<Site> = {
     | Elsewhere;
 };
 
-/**
- * @param start starts an empty store for one test.
- * @param slowTags the tags of the faults that take seconds, such as `["long"]`.
- */
+interface SuiteOptions {
+  /** The tags of the faults that take seconds, such as `["long"]`. */
+  readonly slowTags?: string[];
+  /** True for a store without a server. It runs on virtual time, so waiting costs nothing. */
+  readonly isInProcess?: boolean;
+}
+
+/** @param start starts an empty store for one test. */
 export function faultSuite<Site extends { createStore(): Store }>(
   store: string,
   start: (context: TestContext) => Site | Promise<Site>,
   causes: Causes<Site>,
-  slowTags: string[] = [],
+  { slowTags = [], isInProcess = false }: SuiteOptions = {},
 ): void {
   const rows = (Object.keys(FAULTS) as Name[]).map((name) => ({
     ...(FAULTS[name] as Fault<unknown>),
     cause: causes[name],
   }));
 
-  function addTest({ title, pace, run, cause }: (typeof rows)[number]): void {
+  const waitsInRealTime = ({ pace }: (typeof rows)[number]) => pace === "waits" && !isInProcess;
+
+  function addTest(row: (typeof rows)[number]): void {
+    const { title, pace, run, cause } = row;
     if (typeof cause !== "function") return;
 
     const tags = pace === "waits" || pace === "heavy" ? slowTags : [];
     test(`${store}: ${title}`, { tags }, async (context) => {
-      if (pace === "patient") context.onTestFinished(extendTimeouts());
+      if (isInProcess) useVirtualTime();
+      else if (pace === "patient") context.onTestFinished(extendTimeouts());
+
       const site = await start(context);
       const scene = new Scene(site.createStore);
       await run(scene, async () => cause(site)).finally(() => scene.close());
@@ -57,11 +67,13 @@ export function faultSuite<Site extends { createStore(): Store }>(
   }
 
   // Faults that mostly wait run side by side, and the others one at a time.
-  for (const row of rows) if (row.pace !== "waits") addTest(row);
-  describe(`${store}: faults that take seconds`, { concurrent: true }, () => {
-    runAtMost(4);
-    for (const row of rows) if (row.pace === "waits") addTest(row);
-  });
+  for (const row of rows) if (!waitsInRealTime(row)) addTest(row);
+  if (!isInProcess) {
+    describe(`${store}: faults that take seconds`, { concurrent: true }, () => {
+      runAtMost(4);
+      for (const row of rows.filter(waitsInRealTime)) addTest(row);
+    });
+  }
 
   test(`${store}: the table of the docs matches the suite`, () => {
     const tested = rows.map(({ title, rule, cause }) => ({

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
-import { eventually } from "tidegate-test-support/eventually";
 import type { Node, Scene } from "./scene.ts";
+import { eventually } from "./time.ts";
 
 const NODES = 16;
 const ROUNDS = 10;

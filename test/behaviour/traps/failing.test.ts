@@ -2,23 +2,17 @@
 // number.
 //
 // If the store gives no answer, the policy's `onStoreFailure` decides. After several failures the circuit opens:
-// checks no longer reach the store, and only probes test whether it is back. The first suite has a fake store and a
-// manual clock that starts at a full hour. The second freezes a real Redis.
+// checks no longer reach the store, and only probes test whether it is back. These tests have a fake store, and a
+// manual clock that starts at a full hour. The suite in store-faults freezes real stores.
 
 import assert from "node:assert/strict";
-import { createLimiter, type Decision, fixedWindow, type Limiter } from "tidegate";
-import type { InternalTelemetry } from "tidegate/internal";
-import { redisStore } from "tidegate/redis";
-import { eventually } from "tidegate-test-support/eventually";
-import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { sized } from "tidegate-test-support/size";
+import { type Decision, fixedWindow, type Limiter } from "tidegate";
 import { describe, test } from "vitest";
 import {
   brief,
   createGuardedLimiter,
 } from "../../../packages/tidegate/test/coordination/central/guarded-limiter.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
-import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 
 const HOUR_SECONDS = 3_600;
 const HOUR_MS = HOUR_SECONDS * 1_000;
@@ -27,7 +21,7 @@ const POLICIES = {
   allow: { limits, onStoreFailure: "allow" },
   deny: { limits, onStoreFailure: "deny" },
   local: { limits, onStoreFailure: "local" },
-  // Opens the circuit and tests the connection, without touching the counts of the others.
+  // Opens the circuit, without touching the counts of the others.
   opener: { limits, onStoreFailure: "allow" },
 } as const;
 /** Each of these policies is named after its `onStoreFailure`. */
@@ -39,20 +33,6 @@ const unitsLeft = async (limiter: Limiter, request: { policy: string; key: strin
   assert.equal(source, "store");
   return remaining;
 };
-
-const OPENER = { policy: "opener", key: "k" };
-
-const freeze = (server: RedisServer) => process.kill(server.pid, "SIGSTOP");
-const thaw = (server: RedisServer) => process.kill(server.pid, "SIGCONT");
-
-function waitUntilStoreDecides(limiter: Limiter): Promise<void> {
-  return eventually(async () => assert.equal((await limiter.check(OPENER)).source, "store"));
-}
-
-/** A refund rejects in an outage. Its error names the next probe only if the circuit is open. */
-function assertCircuitIsOpen(limiter: Limiter): Promise<void> {
-  return assert.rejects(limiter.refund(OPENER), /unavailable .*; next probe/);
-}
 
 describe("a store that fails on command", () => {
   test("trap 4: a call that timed out is not retried by itself, and a retry under its id is charged once", async () => {
@@ -139,110 +119,5 @@ describe("a store that fails on command", () => {
     assert.ok(store.calls.length <= 4 * HOUR_SECONDS + 3, `${store.calls.length} calls`);
     assert.deepEqual(new Set(store.calls), new Set(["ping"]));
     assert.equal(store.hanging, 0);
-  });
-});
-
-describe("a Redis that is stopped", { skip: withoutRedis }, () => {
-  /** Opens a limiter with its own connection, and waits until the store decides. */
-  const openConnected = async (server: RedisServer) => {
-    const calls: string[] = [];
-    const limiter = createLimiter({
-      store: redisStore({ url: server.url }),
-      telemetry: { storeCalled: (operation) => void calls.push(operation) } as InternalTelemetry,
-      policies: POLICIES,
-    });
-    await waitUntilStoreDecides(limiter);
-    return { limiter, calls };
-  };
-
-  test("trap 4: a request answered by the failure policy is charged once if retried under its id", async () => {
-    const server = await startRedis();
-    const { limiter } = await openConnected(server);
-
-    freeze(server);
-    const requests = FAILURE_POLICIES.map((policy) => ({ policy, key: "k", cost: 10, id: "c" }));
-    const sources = { allow: "fail-open", deny: "fail-closed", local: "fallback" };
-    const decisions = await limiter.checkEach(requests);
-    assert.deepEqual(
-      decisions.map(({ source }) => source),
-      FAILURE_POLICIES.map((policy) => sources[policy]),
-    );
-
-    thaw(server);
-    for (const request of requests) {
-      for (let time = 0; time < 3; time += 1) {
-        await eventually(async () => {
-          const { source, remaining } = await limiter.check(...splitId(request));
-          assert.equal(source, "store", request.policy);
-          assert.equal(remaining, 90, request.policy);
-        });
-      }
-      assert.equal(await eventually(() => unitsLeft(limiter, splitId(request)[0])), 90);
-    }
-
-    await limiter.close();
-    await server.stop();
-  });
-
-  test("trap 6: its denials stay in force while it is stopped, until the limit is raised", async () => {
-    const server = await startRedis();
-    const { limiter } = await openConnected(server);
-    for (const policy of FAILURE_POLICIES) {
-      await limiter.check({ policy, key: "k", cost: 100 });
-      assert.equal((await limiter.check({ policy, key: "k" })).allowed, false);
-    }
-
-    freeze(server);
-    await eventually(async () => {
-      const { source } = await limiter.check(OPENER);
-      assert.equal(source, "fail-open");
-      await assertCircuitIsOpen(limiter);
-    });
-
-    for (const policy of FAILURE_POLICIES) {
-      const decision = await limiter.check({ policy, key: "k" });
-      assert.partialDeepStrictEqual(decision, { allowed: false, source: "cache", limit: 100 });
-      limiter.setPolicy(policy, {
-        limits: [fixedWindow({ limit: 200, window: "1h" })],
-        onStoreFailure: "allow",
-      });
-      assert.equal((await limiter.check({ policy, key: "k" })).source, "fail-open");
-    }
-
-    thaw(server);
-    await eventually(async () => {
-      for (const policy of FAILURE_POLICIES) {
-        const { remaining, source } = await limiter.peek({ policy, key: "k", cost: 0 });
-        // Of the raised limit of 200, only the first 100 units were counted.
-        assert.equal(remaining, 100);
-        assert.equal(source, "store");
-      }
-    });
-
-    await limiter.close();
-    await server.stop();
-  });
-
-  test("trap 8: ever new keys while it is stopped cause no calls but probes", async () => {
-    const server = await startRedis();
-    const { limiter, calls } = await openConnected(server);
-    freeze(server);
-    await eventually(() => assertCircuitIsOpen(limiter));
-
-    calls.length = 0;
-    const checkCount = sized(20_000);
-    for (let index = 0; index < checkCount; index += 1) {
-      const policy = FAILURE_POLICIES[index % 3]!;
-      const { source } = await limiter.check({ policy, key: `k${index}` });
-      assert.notEqual(source, "store");
-    }
-    const scriptCalls = calls.filter((operation) => /^eval/.test(operation));
-    assert.ok(scriptCalls.length < 100, `${scriptCalls.length} calls for ${checkCount} checks`);
-
-    thaw(server);
-    await waitUntilStoreDecides(limiter);
-
-    await limiter.close();
-    await server.stop();
   });
 });

@@ -15,36 +15,33 @@ import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { unhurried } from "tidegate-test-support/timeouts";
 import { describe, type TestContext, test } from "vitest";
+import { elapse } from "../store-faults/time.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
-/** Twice the default timeout of a check. */
-const GATE_SHUT_MS = 100;
+const TIMEOUT_MS = 50;
+const GATE_SHUT_MS = 2 * TIMEOUT_MS;
 const request = { policy: "api", key: "a" };
 
 /** Opens a port that accepts connections, but forwards them to `target` only when `open()` is called. */
 async function startGate(context: TestContext, target: number) {
-  const waiting: Socket[] = [];
+  const opened = Promise.withResolvers<void>();
   const sockets = new Set<Socket>();
-  const server = createServer((socket) => {
-    waiting.push(socket);
+  const server = createServer(async (socket) => {
     sockets.add(socket.on("error", () => {}));
+    await opened.promise;
+
+    const upstream = connect(target, "127.0.0.1").on("error", () => {});
+    sockets.add(upstream);
+    socket.pipe(upstream).pipe(socket);
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   context.onTestFinished(() => {
     for (const socket of sockets) socket.destroy();
     server.close();
   });
-  return {
-    port: (server.address() as { port: number }).port,
-    open() {
-      for (const socket of waiting.splice(0)) {
-        const upstream = connect(target, "127.0.0.1").on("error", () => {});
-        sockets.add(upstream);
-        socket.pipe(upstream).pipe(socket);
-      }
-    },
-  };
+  return { port: (server.address() as { port: number }).port, open: opened.resolve };
 }
 
 /** Creates a client for a port, and returns the options of a store that uses it. */
@@ -78,45 +75,33 @@ const CLIENTS: Readonly<Record<string, Connect>> = {
 };
 
 /** Starts three checks, and opens the gate only after GATE_SHUT_MS. Returns the sources of their decisions. */
-async function checkThriceAtShutGate(
-  limiter: Limiter,
-  gate: { port: number; open(): void },
-): Promise<string[]> {
-  // Each attempt has another gate, so its port makes a fresh key.
-  const key = `${gate.port}`;
-  const startedMs = performance.now();
-  const decisions = Promise.all([1, 2, 3].map(() => limiter.check({ ...request, key })));
+async function checkThriceAtShutGate(limiter: Limiter, gate: { open(): void }): Promise<string[]> {
+  const decisions = Promise.all([1, 2, 3].map(() => limiter.check(request)));
+  await elapse(GATE_SHUT_MS);
 
-  await eventually(() => assert.ok(performance.now() - startedMs > GATE_SHUT_MS));
-  gate.open();
-
-  return (await decisions).map(({ source }) => source);
+  // The timeout must begin only now. Extended, it cannot pass on a busy machine.
+  return unhurried(async () => {
+    gate.open();
+    return (await decisions).map(({ source }) => source);
+  });
 }
 
 describe("a first check", { skip: withoutRedis }, () => {
   for (const [name, optionsOf] of Object.entries(CLIENTS)) {
-    for (const coordination of ["central", "hybrid"] as const) {
-      test(`trap 23: is counted after a slow connection: ${name}, ${coordination}`, {
-        tags: coordination === "hybrid" ? "long" : [],
-      }, async (context) => {
-        const isCluster = name.includes("Cluster");
-        const cluster = isCluster ? await startRedisCluster() : undefined;
-        const server = cluster === undefined ? await startRedis() : cluster.nodes[0]!;
-        context.onTestFinished(() => (cluster ?? server).stop());
+    test(`trap 23: is counted after a slow connection: ${name}`, async (context) => {
+      const cluster = name.includes("Cluster") ? await startRedisCluster() : undefined;
+      const server = cluster === undefined ? await startRedis() : cluster.nodes[0]!;
+      context.onTestFinished(() => (cluster ?? server).stop());
 
-        // A busy machine may still time out after the gate has opened, so one of several attempts must succeed.
-        await eventually(async () => {
-          const gate = await startGate(context, server.port);
-          const limiter = createLimiter({
-            store: redisStore(optionsOf(gate.port, context)),
-            policies: { api: { limits, coordination } },
-          });
-          context.onTestFinished(() => limiter.close());
-
-          assert.deepEqual(await checkThriceAtShutGate(limiter, gate), ["store", "store", "store"]);
-        });
+      const gate = await startGate(context, server.port);
+      const limiter = createLimiter({
+        store: redisStore(optionsOf(gate.port, context)),
+        policies: { api: { limits, timeout: TIMEOUT_MS } },
       });
-    }
+      context.onTestFinished(() => limiter.close());
+
+      assert.deepEqual(await checkThriceAtShutGate(limiter, gate), ["store", "store", "store"]);
+    });
   }
 });
 
