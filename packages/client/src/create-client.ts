@@ -8,6 +8,7 @@ import {
   PLAIN_ACCOUNTS,
   systemTimer,
 } from "tidegate/internal";
+import { limiterWatch } from "tidegate/internal/platform";
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
 import { createKeyCalls } from "./key-calls.ts";
@@ -57,6 +58,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     ),
   };
   Object.defineProperty(client, PLAIN_ACCOUNTS, { value: createPlainAccounts(remote, clock) });
+  limiterWatch.onCreate?.(client, options);
   return client as Limiter<Name>;
 }
 

@@ -14,6 +14,7 @@ import {
   slidingWindow,
 } from "tidegate";
 import { createClient } from "tidegate-client";
+import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { eventually } from "tidegate-test-support/eventually";
 import { nameTwins } from "tidegate-test-support/name-twins";
 import { type TestContext, test } from "vitest";
@@ -123,7 +124,7 @@ test("trap 11: the client rejects wrong options", async () => {
 });
 
 test("the client rejects calls and options that the service does not offer", async () => {
-  const client = createClient({ url: "http://127.0.0.1:8080" });
+  const client = closeAfterTest(createClient({ url: "http://127.0.0.1:8080" }));
   assert.throws(() => client.setPolicy("api", POLICIES.api), /admin API/);
   await assert.rejects(client.check(API, { chargeDenied: true }), { field: "chargeDenied" });
 });

@@ -91,11 +91,12 @@ test("accepted policies create a limiter; rejected ones have a reason", {
       acceptances += 1;
       const { configuration } = loaded;
       const { coordination, store } = configuration;
-      createLimiter({
+      const limiter = createLimiter({
         policies: configuration.policies,
         ...(coordination === undefined ? {} : { coordination }),
         ...(store === "memory" ? {} : { store: wrapStore(sharedStore()) }),
       });
+      await limiter.close();
     }),
     { numRuns: 300 },
   );

@@ -5,7 +5,7 @@
  * Version of the objects that copies of the library in one process exchange: stores, compiled policies, and the values
  * of sharedByCopies(). Raise it if the shape of any of them changes.
  */
-export const PROTOCOL_VERSION = 8;
+export const PROTOCOL_VERSION = 9;
 
 /** Returns the same symbol in all copies of this version. */
 export function sharedSymbol(name: string): symbol {

@@ -11,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../simulator/src/world/seeded-random.ts";
 import { unitsAt } from "../../src/policy/crossings.ts";
@@ -100,11 +101,13 @@ for (const pauseMs of BUSY_AND_QUIET_PAUSES_MS) {
 test("a denied list reports its crossing if another call keeps the count above the threshold", async () => {
   // As in a Redis Cluster, the keys of a list are charged apart, and given back if one of them is denied.
   const store = createSharedStore(createManualClock(), { slots: true });
-  const limiter = createLimiter<string>({
-    policies: { api: API },
-    store: wrapStore(store),
-    telemetry: {},
-  });
+  const limiter = closeAfterTest(
+    createLimiter<string>({
+      policies: { api: API },
+      store: wrapStore(store),
+      telemetry: {},
+    }),
+  );
   await limiter.check({ ...request, cost: 79 });
 
   // Each list has its own key, since a cached denial would take nothing.

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { wrapStore } from "tidegate/internal";
+import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { test } from "vitest";
 import {
   createLimiter,
@@ -20,21 +21,23 @@ import { numbersOf } from "../../support/numbers-of.ts";
 const regions = { eu: 3, us: 1 };
 
 function limiterIn(region: string | undefined, options: Partial<LimiterOptions> = {}) {
-  return createLimiter({
-    ...(region === undefined ? {} : { region }),
-    store: wrapStore(createFaultyStore(createManualClock())),
-    policies: {
-      api: {
-        limits: [
-          tokenBucket({ capacity: 100, refill: "10/s" }),
-          fixedWindow({ limit: 10, window: "1m" }),
-        ],
-        overrides: [{ key: "vip", limits: [slidingWindow({ limit: 8, window: "1m" })] }],
-        regions,
+  return closeAfterTest(
+    createLimiter({
+      ...(region === undefined ? {} : { region }),
+      store: wrapStore(createFaultyStore(createManualClock())),
+      policies: {
+        api: {
+          limits: [
+            tokenBucket({ capacity: 100, refill: "10/s" }),
+            fixedWindow({ limit: 10, window: "1m" }),
+          ],
+          overrides: [{ key: "vip", limits: [slidingWindow({ limit: 8, window: "1m" })] }],
+          regions,
+        },
       },
-    },
-    ...options,
-  });
+      ...options,
+    }),
+  );
 }
 
 test("each region gets its part of the limits and of the limits in overrides", () => {

@@ -10,6 +10,7 @@ import express from "express";
 import Fastify from "fastify";
 import { Hono } from "hono";
 import Koa from "koa";
+import type { Limiter } from "tidegate";
 import { memoryStore, slidingWindow } from "tidegate";
 import * as forExpress from "tidegate/express";
 import * as forFastify from "tidegate/fastify";
@@ -18,6 +19,7 @@ import * as forHono from "tidegate/hono";
 import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
 import { redisStore } from "tidegate/redis";
+import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { describe, it, type TestContext } from "vitest";
 import { listen } from "../../adapter.ts";
@@ -39,25 +41,32 @@ const hello = () => new Response("Hello");
 const toListener = (handler: Parameters<typeof getRequestListener>[0]) =>
   getRequestListener(handler, { overrideGlobalObjects: false });
 
+function closeWithTest<Middleware extends { limiter: Limiter }>(
+  middleware: Middleware,
+): Middleware {
+  closeAfterTest(middleware.limiter);
+  return middleware;
+}
+
 const FRAMEWORKS: Record<string, CreateApplication> = {
   Express: async (options) =>
-    express().use(forExpress.limitRequests(options), (_req, res) => res.end()),
+    express().use(closeWithTest(forExpress.limitRequests(options)), (_req, res) => res.end()),
   async Fastify(options) {
     const app = Fastify();
-    await app.register(forFastify.limitRequests({ ...options, hook: "preHandler" }));
+    await app.register(closeWithTest(forFastify.limitRequests({ ...options, hook: "preHandler" })));
     await app.get("/", async () => "Hello").ready();
     return app.server;
   },
   Hono: async (options) =>
-    toListener(new Hono().use(forHono.limitRequests(options)).get("/", hello).fetch),
+    toListener(new Hono().use(closeWithTest(forHono.limitRequests(options))).get("/", hello).fetch),
   Koa: async (options) =>
     new Koa()
-      .use(forKoa.limitRequests(options))
+      .use(closeWithTest(forKoa.limitRequests(options)))
       .use((ctx) => Object.assign(ctx, { body: "Hello" }))
       .callback(),
-  fetch: async (options) => toListener(forFetch.limitRequests(hello, options)),
+  fetch: async (options) => toListener(closeWithTest(forFetch.limitRequests(hello, options))),
   "Next.js": async (options) =>
-    toListener(forNext.limitRequests(hello, { ...options, trustProxy: 1 })),
+    toListener(closeWithTest(forNext.limitRequests(hello, { ...options, trustProxy: 1 }))),
 };
 
 type Limit<Request> = forExpress.OwnLimiter<Request>;
@@ -256,6 +265,7 @@ it("limitRequests sends the warnings of its store to onWarning", async () => {
     key: () => "ada",
     onWarning: ({ code }) => warned.resolve(code),
   });
+  closeAfterTest(limited.limiter);
 
   assert.equal((await limited(new Request("http://localhost"))).status, 200);
   assert.match(await warned.promise, /^TIDEGATE_STORE_/);
