@@ -57,7 +57,19 @@ async function serve(context: TestContext, project: string, store: string) {
       limit: limits[0]?.limit,
     };
   }
-  return { ...admin, stateOf };
+
+  /** If the key has several layers, the error lists them, and the first is removed. */
+  async function remove(removal: object): Promise<void> {
+    try {
+      await admin.call("DELETE", "/policies/api/overrides", removal);
+    } catch (error) {
+      const { message } = error as Error;
+      const layer = /^409.*?#(\d+)/s.exec(message);
+      if (layer === null) assert.match(message, /^404/);
+      else await remove({ ...removal, change: layer[1] });
+    }
+  }
+  return { ...admin, stateOf, remove };
 }
 
 describe(`overrides beside ${FORMER_COMMIT}`, { tags: "release" }, () => {
@@ -78,10 +90,7 @@ describe(`overrides beside ${FORMER_COMMIT}`, { tags: "release" }, () => {
 
     const givesTheSame = fc.asyncProperty(anyEdit, async ({ key, effect }) => {
       if (typeof effect === "string") {
-        const removal = { key, plan: effect === "remove plan" };
-        await former
-          .call("DELETE", "/policies/api/overrides", removal)
-          .catch((error) => assert.match(error.message, /^404/));
+        await former.remove({ key, plan: effect === "remove plan" });
       } else {
         await former.override({ key, ...effect, revision: (await former.overrides()).revision });
       }
