@@ -29,15 +29,20 @@ export interface Builds {
   readonly next: string;
 }
 
+const formerProjects = new Map<string, Promise<string>>();
 let nextProject: Promise<string> | undefined;
 
 export async function installBuilds(commit: string = FORMER_COMMIT): Promise<Builds> {
   // The admin client then accepts the answers of an earlier version.
   process.env.TIDEGATE_TEST_UPGRADE_FROM = FORMER_COMMIT;
 
-  const former = await createProject(packCommit(commit));
+  const former = formerProjects.getOrInsertComputed(commit, () =>
+    createProject(packCommit(commit)),
+  );
   nextProject ??= createProject([...packPackages(temporaryFolder("tarballs")).values()]);
-  return { commit, former, next: await nextProject };
+
+  const projects = await Promise.all([former, nextProject]);
+  return { commit, former: projects[0], next: projects[1] };
 }
 
 /** Returns the file of the `tidegate` command in a project. */
