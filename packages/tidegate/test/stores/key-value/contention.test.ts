@@ -1,4 +1,5 @@
-// A database whose every round trip exceeds the timeout is slow, and must not count as busy. The time is virtual.
+// A timeout bounds the silence of the database, so a check may take longer if answers keep coming. But a database whose
+// every round trip exceeds the timeout is slow, and must not count as busy. The time is virtual.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Decision, fixedWindow } from "tidegate";
@@ -76,27 +77,46 @@ test("a burst whose write ends after the timeout is denied, and not charged", as
   assert.equal((await usage).limits[0]!.used, 0);
 });
 
-test("a flood through one connection waits, although its round trips exceed the timeout", async () => {
-  const database = createMapDatabase();
-  let connection = Promise.resolve();
-  const inTurn = <Result>(operation: () => Promise<Result>) => {
-    connection = connection.then(() => delay(5));
-    return connection.then(operation);
-  };
-  const node = await openNode({
-    get: (key) => inTurn(() => database.get(key)),
-    compareAndSet: (key, change) => inTurn(() => database.compareAndSet(key, change)),
-  });
+test("checks with ids are decided by a database whose round trip takes most of the timeout", async () => {
+  const { limiter } = await openNode(createMapDatabase(() => delay(9)));
 
-  const decisions: Decision[] = [];
-  const callers = Array.from({ length: 40 }, async (_, caller) => {
-    for (let turn = 0; turn < 5; turn += 1) decisions.push(await node.check(`${caller} ${turn}`));
-  });
-  await Promise.all([...callers, vi.advanceTimersByTimeAsync(3_000)]);
-
-  assert.deepEqual(sourcesOf(decisions), ["store"]);
-  assert.deepEqual(node.warnings, []);
+  // From about the tenth id on, a check needs three or four round trips.
+  for (let id = 0; id < 12; id += 1) {
+    const check = limiter.check({ policy: "api", key: "ann" }, { id: `${id}` });
+    await vi.advanceTimersByTimeAsync(200);
+    assert.equal((await check).source, "store");
+  }
 });
+
+test.for([
+  { callerCount: 20, turns: 1 },
+  { callerCount: 50, turns: 1 },
+  { callerCount: 40, turns: 5 },
+])(
+  "a small pool that keeps answering is no outage: $callerCount callers",
+  async ({ callerCount, turns }) => {
+    const database = createMapDatabase();
+    let connection = Promise.resolve();
+    const inTurn = <Result>(operation: () => Promise<Result>) => {
+      connection = connection.then(() => delay(5));
+      return connection.then(operation);
+    };
+    const node = await openNode({
+      get: (key) => inTurn(() => database.get(key)),
+      compareAndSet: (key, change) => inTurn(() => database.compareAndSet(key, change)),
+    });
+
+    const decisions: Decision[] = [];
+    const callers = Array.from({ length: callerCount }, async (_, caller) => {
+      for (let turn = 0; turn < turns; turn += 1)
+        decisions.push(await node.check(`${caller} ${turn}`));
+    });
+    await Promise.all([...callers, vi.advanceTimersByTimeAsync(3_000)]);
+
+    assert.deepEqual(sourcesOf(decisions), ["store"]);
+    assert.deepEqual(node.warnings, []);
+  },
+);
 
 function sourcesOf(decisions: readonly Decision[]): string[] {
   return [...new Set(decisions.map(({ source }) => source))];
