@@ -32,12 +32,14 @@ function findFilesThatNeed(what) {
 
 function insideProjects() {
   const slow = INSIDE.map((pattern) => pattern.replace(".test.ts", ".slow.test.ts"));
+  const isSlow = (file) => file.endsWith(".slow.test.ts");
   const isolated = findFilesThatNeed("its own process");
   const alone = findFilesThatNeed("the machine to itself");
 
   return [
-    project("long", slow, { exclude: alone }),
-    // A small file would spend most of its time on loading the sources, so these share their processes.
+    // Most files would spend much of their time on loading and compiling the sources, so they share their processes.
+    project("long", slow, { exclude: [...isolated, ...alone], isolate: false }),
+    project("long-isolated", isolated.filter(isSlow)),
     project("quick", INSIDE, { exclude: [...slow, ...isolated], isolate: false }),
     project("quick-isolated", isolated, { exclude: slow }),
     project("alone", alone, { maxWorkers: 1, sequence: { groupOrder: 1 } }),

@@ -32,7 +32,7 @@ export default class ReleaseReporter {
     this.#recordUnhandledError();
   }
 
-  /** A crash or a lost rejection fails no file. Vitest reports it at the end, which an interrupted run never reaches. */
+  /** A crash or a lost rejection fails no file. Vitest reports it at the end, which a run may never reach. */
   #recordUnhandledError() {
     if (this.#hasRecordedError || !this.#vitest?.state.getUnhandledErrors().length) return;
     this.#hasRecordedError = true;

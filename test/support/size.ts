@@ -1,6 +1,6 @@
 // There are three runs, and each includes the one before: `npm test`, `npm test -- --long`, which CI runs, and
 // `npm run test:release`. A test that only a longer run should have gets the tag "long" or "release". All three search
-// at the small size. The full size belongs to `npm run explore`, which has a budget of time, and to the option `--full`.
+// at the small size. The full size is for `npm run explore`, which has a budget of time, and for the option `--full`.
 
 export const isLong = process.env.TIDEGATE_TEST_LONG === "1";
 

@@ -72,7 +72,7 @@ test("an alias to its own parent is rejected", async () => {
   assert.match(problems.join("\n"), /^f.yaml:2:3: the file must have at most 72 levels/);
 });
 
-test("a hundred thousand keys are rejected quickly", { tags: "long" }, async () => {
+test("a hundred thousand keys are rejected quickly", { tags: "release" }, async () => {
   const text = Array.from({ length: 100_000 }, (_, index) => `k${index}: 1`).join("\n");
   assert.equal((await problemsOf(text)).length, 100_000 + 1, "each key, and the missing policies");
 });
@@ -85,7 +85,7 @@ const manyOverrides = (write: (index: number) => string) => {
 };
 
 test("ten thousand overrides are read quickly, and so are ten thousand invalid ones", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const validFiles = [
     manyOverrides((index) => `{ key: "user:${index}", limits: [*l], until: 2027-01-01T00:00:00Z }`),

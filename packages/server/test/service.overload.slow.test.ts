@@ -1,6 +1,7 @@
 // A flood from one key must not look like an outage of the store, or the failure policy would decide in place of the
 // limit. The service sheds the calls that it cannot serve in time instead. The store here is "paced": it answers only
 // while the test advances virtual time. The numbers of the traps are those of the table in test/README.md.
+// Needs its own process: it replaces the system timer.
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow, type PolicyOptions } from "tidegate";
@@ -100,7 +101,7 @@ for (const [name, sendFlood] of Object.entries(FLOOD_CLIENTS)) {
   for (const options of SETTINGS) {
     const { coordination, onStoreFailure = "no store" } = options;
     // A flood that is taken for an outage does most harm with this pair.
-    const tags = coordination === "central" && onStoreFailure === "allow" ? [] : "long";
+    const tags = coordination === "central" && onStoreFailure === "allow" ? [] : "release";
     test(`trap 32: ${name}: a flooder gets its limit (${coordination}, ${onStoreFailure})`, {
       tags,
     }, async (context) => {
@@ -163,7 +164,7 @@ const BATCHES_IN_FLIGHT = 5;
 
 for (const onStoreFailure of ["allow", "deny", "local"] as const) {
   test(`trap 32: the calls of a client's burst wait for their turn (${onStoreFailure})`, {
-    tags: onStoreFailure !== "allow" ? "long" : [],
+    tags: onStoreFailure !== "allow" ? "release" : [],
   }, async (context) => {
     const { paced, service } = await start(context, { coordination: "local" });
     const replies = new SlowReplies();

@@ -1,6 +1,7 @@
 // Scenarios that use more of a policy than one limit: plans, overrides, costs in several units, and permits. With a
 // "backend", a request reserves its estimated cost, works for the backend's latency, and then settles what it has used.
 // Scenarios have three nodes, and their hourly windows do not end during a run.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { concurrency, fixedWindow } from "tidegate";

@@ -13,7 +13,7 @@ import { EVERY_FAULT, limits, ratioToIdeal, scenarioOf, simulateOne } from "./st
 const GOSSIP = { limits, coordination: "gossip" } as const;
 
 test("nodes with gossip keep the limit without a store, and their messages are counted", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const report = await simulateOne({ GOSSIP }, { network: { duplication: 0.1 } });
   assert.ok(Math.abs(report.allowedOverIdeal! - 1) < 0.05, `${report.allowedOverIdeal}`);
@@ -31,7 +31,7 @@ test("nodes with gossip keep the limit without a store, and their messages are c
   assert.deepEqual(memory?.held, true, memory?.detail);
 });
 
-test("gossip with every fault gives a reproducible report", { tags: "long" }, async () => {
+test("gossip with every fault gives a reproducible report", { tags: "release" }, async () => {
   const faults: readonly FaultOptions[] = [
     ...EVERY_FAULT,
     { fault: "partition", at: "5s", for: "500ms", sides: [[1], [2, 3]], lost: "forward" },
@@ -96,7 +96,7 @@ test("convergence is checked only for limits that guarantee it", {
 });
 
 test("a limit split by weights is kept in each region, with gossip or with a store in each", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const weights = { limits, regions: { eu: 4, us: 1 } };
   const cut = [{ fault: "partition", at: "1s", for: "4s", sides: ["eu", "us"] }] as const;

@@ -85,7 +85,7 @@ test("every scenario is valid", () => {
 });
 
 test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   // At 60 s, a node crashes, and in the larger fleets an Envoy stops.
   const { configurations } = await simulateNamed("envoy-quota", { fullTraffic: true });
@@ -123,7 +123,7 @@ test("redis-killed: each onStoreFailure has a different cost", { tags: "long" },
 });
 
 test("failover: the units of the lost half second are allowed again", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const { reportOf } = await simulateNamed("failover", { fullTraffic: true });
   const central = reportOf("central, deny");
@@ -152,7 +152,7 @@ test("notifications: hybrid calls the store rarely, and stays within its oversho
 });
 
 test("attacker: the store has little load, and other users lose nothing", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const { reportOf } = await simulateNamed("attacker");
   const usersOf = (name: string) => reportOf(name).traffic[0]!;
@@ -221,7 +221,7 @@ describe("gossip-partition: five nodes are split into two sides from 20 s to 40 
 });
 
 test("regions: a remote store adds latency, gossip does not, and weights keep the limit", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   // The store is in one of two regions, which are cut apart from 15 s to 30 s.
   const { reportOf } = await simulateNamed("regions");
@@ -242,7 +242,7 @@ test("regions: a remote store adds latency, gossip does not, and weights keep th
 });
 
 test("model-budgets: users keep their tokens, and the agent gets its budget", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const { reportOf } = await simulateNamed("model-budgets", { fullTraffic: true });
   const minutes = 3;

@@ -21,7 +21,7 @@ import {
 // Reproducibility
 
 test("the same seed gives the same report to the byte, and another seed a different one", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const configurations = {
     central: { limits, onStoreFailure: "local" },

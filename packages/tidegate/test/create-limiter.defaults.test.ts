@@ -102,14 +102,14 @@ const LAMBDA = { AWS_LAMBDA_FUNCTION_NAME: "login" };
 const WITHOUT_STORE = `limitRequests({ limit: 5, window: "1m", name: "login", store: undefined });
   createLimiter({ policies });`;
 
-test("a serverless function without a shared store warns once", { tags: "long" }, async () => {
+test("a serverless function without a shared store warns once", { tags: "release" }, async () => {
   assert.equal(await countWarnings(WITHOUT_STORE, LAMBDA), 1);
   assert.equal(await countWarnings(WITHOUT_STORE, { VERCEL_REGION: "fra1" }), 1);
   assert.equal(await countWarnings("createLimiter({ policies, store: memoryStore() })", LAMBDA), 1);
 });
 
 test("a server, a test, and a function with a store or a local count do not warn", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const intended = `createLimiter({ policies, coordination: "local" });
     createLimiter({ policies: { api: { ...policies.api, coordination: "local" } } });

@@ -1,6 +1,7 @@
 // docs/reference/calls.md has a table of the combinations of features that Tidegate rejects. This test tries the
 // combinations (try-features.ts), reduces the rejections to their simplest causes, and expects exactly those of
 // REASONS. It then writes REASONS into the page, and fails if that changed it.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";

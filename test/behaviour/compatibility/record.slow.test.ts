@@ -1,4 +1,5 @@
 // This version reads what it writes. These tests also save new samples, as docs/design/formats.md describes.
+// Needs its own process: it replaces the name of the machine.
 
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";

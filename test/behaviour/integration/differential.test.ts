@@ -2,7 +2,6 @@
 // calls and clock steps; holdEqual() runs it through both, and compares the answers field by field. The `with…`
 // functions add lists of keys, waiters, or steps aimed at edge cases. `sized(full, small)` is the number of histories
 // at the full size and in other runs; `npm run explore -- differential RUNS` runs any number.
-// Needs its own process: it is by far the slowest file at its full size.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -56,6 +55,7 @@ test("memory and Redis decide alike after many refunds", {
 });
 
 test("memory and Redis decide lists of plain policies alike", {
+  tags: "long",
   skip: withoutRedis,
 }, async (context) => {
   const server = await startOwnRedis(context);
@@ -63,6 +63,7 @@ test("memory and Redis decide lists of plain policies alike", {
 });
 
 test("memory and Redis keep the same counts, blocks and choices while limits change", {
+  tags: "long",
   skip: withoutRedis,
 }, async (context) => {
   const server = await startOwnRedis(context);
@@ -70,13 +71,17 @@ test("memory and Redis keep the same counts, blocks and choices while limits cha
 });
 
 test("memory and Redis end the same units while periods move", {
+  tags: "long",
   skip: withoutRedis,
 }, async (context) => {
   const server = await startOwnRedis(context);
   await holdEqual(server, MOVING_PERIODS, { numRuns: sized(200, 20) });
 });
 
-test("memory and Redis give waiters the same turns", { skip: withoutRedis }, async (context) => {
+test("memory and Redis give waiters the same turns", {
+  tags: "long",
+  skip: withoutRedis,
+}, async (context) => {
   const server = await startOwnRedis(context);
   for (const histories of [CHANGING_LIMITS, historyArbitrary("concurrency", WITH_RESTARTS)])
     await holdEqual(server, withSomeEdges(withWaiters(histories)), { numRuns: sized(200, 10) });
@@ -85,6 +90,7 @@ test("memory and Redis give waiters the same turns", { skip: withoutRedis }, asy
 });
 
 test("memory and Redis charge the units of an outage alike", {
+  tags: "long",
   skip: withoutRedis,
 }, async (context) => {
   const server = await startOwnRedis(context);

@@ -1,5 +1,6 @@
 // The drop-in stores let another rate limiter (the "host") count in Tidegate. These tests cover the features of each
 // host, in memory, and compare a drop-in with the host's own store. A "hit" is a counted request.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import fastifyRateLimit from "@fastify/rate-limit";

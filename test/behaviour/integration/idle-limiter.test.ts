@@ -52,7 +52,7 @@ test("on Redis", { skip: withoutRedis }, async (t) => {
 
 describe("on other stores, and in outages", {
   concurrent: true,
-  tags: "long",
+  tags: "release",
   skip: withoutRedis,
 }, () => {
   runAtMost(4);

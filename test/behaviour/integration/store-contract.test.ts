@@ -14,6 +14,7 @@ import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
 const NEEDS_REDIS = { skip: withoutRedis };
 const LONG_AND_NEEDS_REDIS = { tags: "long", skip: withoutRedis };
+const RELEASE_AND_NEEDS_REDIS = { tags: "release", skip: withoutRedis };
 
 beforeAll(extendTimeouts);
 
@@ -54,7 +55,7 @@ storeContract(
 storeContract(
   "Redis Cluster by URL",
   onCluster((url) => ({ url })),
-  NEEDS_REDIS,
+  LONG_AND_NEEDS_REDIS,
 );
 
 storeContract(
@@ -63,7 +64,7 @@ storeContract(
     const client = new Cluster(ports.map((port) => ({ host: "127.0.0.1", port })));
     return { client, close: () => client.disconnect() };
   }),
-  LONG_AND_NEEDS_REDIS,
+  RELEASE_AND_NEEDS_REDIS,
 );
 
 storeContract(
@@ -74,7 +75,7 @@ storeContract(
     await client.connect();
     return { client, close: () => client.destroy() };
   }),
-  LONG_AND_NEEDS_REDIS,
+  RELEASE_AND_NEEDS_REDIS,
 );
 
 /** Connection of a test to Redis: a URL, or one client for all its stores. */

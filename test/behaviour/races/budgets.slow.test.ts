@@ -4,6 +4,7 @@
 // The fleet is those processes, each at a position. In a round, race() repeats an action in many lanes of each, and
 // kills a few of them unless `kills` is 0. insist() repeats a call on other processes until one answers. Afterwards,
 // each limit must have charged exactly the sum of the settled costs.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { type Fleet, insist, startFleet } from "tidegate-test-support/fleet";
@@ -86,7 +87,6 @@ async function assertCharged(fleet: Fleet, sums: ReadonlyMap<string, Spent>): Pr
 
 for (const store of ["one Redis", "a Cluster"]) {
   test(`no budget is over its limit, and each cost is charged once, to the unit, in ${store}`, {
-    tags: "long",
     skip: withoutRedis,
   }, async (t) => {
     const redis = store === "a Cluster" ? await startRedisCluster() : await startRedis();

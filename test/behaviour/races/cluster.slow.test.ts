@@ -5,6 +5,7 @@
 // kills a few of them unless `kills` is 0. A ledger tracks the least and the most units that each key can have in use,
 // and askFor() throws if a decision contradicts it. A sum is exact if both are equal. "Traps" are listed in
 // test/README.md.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -27,7 +28,6 @@ const CALLS_PER_ROUND = 4_000;
 const GROUPS_EACH = 500;
 
 describe("lists over the slots of a Cluster, in 8 processes at once", {
-  tags: "long",
   skip: withoutRedis,
 }, () => {
   let cluster: RedisCluster;

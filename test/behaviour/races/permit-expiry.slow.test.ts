@@ -3,6 +3,7 @@
 // A permit ends after its ttl, unless its holder extends it. "reserve" never does; "beginWork" runs a job in
 // schedule(), which keeps extending it until "endWork". The processes of the fleet are addressed by their positions, 0
 // to 7. All times are read from the clock of Redis, because that decides when a permit ends.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -107,9 +108,7 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
     assert.ok(lastDeniedMs < killedMs + 2 * TTL_MS, "the permit returns within two ttls");
   }
 
-  test("trap 10: work that takes longer than its ttl keeps its permit, until its process is killed", {
-    tags: "long",
-  }, async () => {
+  test("trap 10: work that takes longer than its ttl keeps its permit, until its process is killed", async () => {
     assert.equal(WORKERS.length, LIMITS.jobs);
     const jobs = WORKERS.map((position) =>
       fleet.call(position, "beginWork", JOB, `work-${position}`),

@@ -2,6 +2,7 @@
 //
 // race() repeats an action concurrently in all of them, and gives it the position of its process in the fleet.
 // test/README.md lists the traps.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
@@ -36,7 +37,7 @@ interface LastingPermit {
 
 const oneIn = (random: SeededRandom, count: number) => random.below(count) === 0;
 
-describe("permits, in 8 processes at once", { tags: "long", skip: withoutRedis }, () => {
+describe("permits, in 8 processes at once", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));

@@ -58,7 +58,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     }
 
     test("trap 2: processes killed between reserve and settle leave only their reservations", {
-      tags: "long",
+      tags: "release",
     }, async () => {
       await runRounds(fleet, CALLS, async (round) => {
         const roundWithKills = { ...round, kills: KILLS };
@@ -180,7 +180,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   });
 
   test("trap 10: an expired reservation of a killed process counts in full until it is settled, once", {
-    tags: "long",
+    tags: "release",
   }, async () => {
     const TTL_MS = 500;
     const ESTIMATE = 10;

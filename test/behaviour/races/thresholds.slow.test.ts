@@ -2,6 +2,7 @@
 //
 // The quota has thresholds at 25, 50, 80 and 100 %. The call whose units cross one reports it in `crossed`. However the
 // calls interleave or repeat, each threshold must be reported exactly once. No process is killed.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import type { Decision } from "tidegate";

@@ -2,6 +2,7 @@
 // in test/README.md). Redis stores the oldest waiter of a key, and much younger waiters of other processes yield to it.
 // In each test, process 0 holds all permits and has more jobs waiting. A job begins with "beginWork", and holds its
 // permits until the test ends it.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";

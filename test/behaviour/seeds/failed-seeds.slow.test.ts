@@ -1,4 +1,5 @@
 // Runs each random test again with the seeds that have failed it. `npm run explore` prints the entries of the list.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -101,7 +101,7 @@ faultSuite(
       return { reason: /readonly.*let this process write/, repair: () => setVersion(WAL_VERSION) };
     },
     full: {
-      file: "packages/tidegate/test/sqlite.faults.test.ts",
+      file: "packages/tidegate/test/sqlite.faults.slow.test.ts",
       test: "a full disk fails calls",
     },
     restart: "no server",

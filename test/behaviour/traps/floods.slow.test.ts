@@ -4,6 +4,7 @@
 // MB, as in the chart's container of 512 MiB. Each floods one port, and asserts that callers are still served on all
 // ports and that the peak of the memory fits the container.
 // Needs its own process: it measures the heap.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
@@ -95,9 +96,7 @@ async function readPeakMemoryShare({ ports }: Service): Promise<number> {
   return Number(/^rate_limiter_memory_used_ratio (.*)$/m.exec(text)?.[1]);
 }
 
-describe("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
-  tags: "long",
-}, () => {
+describe("trap 38: floods on all ports fit into 512 MiB, and a caller is served", () => {
   const scope = suiteScope();
   let service: Service;
   beforeAll(async () => {

@@ -51,7 +51,7 @@ async function runContracts(t: TestContext, nested: NestedRun): Promise<void> {
 /** Installs packages such as "koa@2.14.0" in a new folder, and runs the named contracts on them. */
 async function runContractsOn(t: TestContext, pins: string[], names: string[]): Promise<void> {
   const directory = install(...pins).folder;
-  const files = names.map((name) => `packages/tidegate/test/middleware/${name}.test.ts`);
+  const files = names.map((name) => `packages/tidegate/test/middleware/${name}{,.slow}.test.ts`);
   // These make the nested run load the frameworks from that folder, and list them in loaded-versions.txt.
   const hooks = ["./resolve-from-cwd.ts", "./record-versions.ts"];
   const imports = hooks.map((hook) => import.meta.resolve(hook));

@@ -269,7 +269,7 @@ function testSetup(name: string): void {
     await pass(2_000);
     await proxy.turn({ kind: "pass" });
 
-    // On a busy machine, a check may end either way. fallback.test.ts and contention.test.ts judge the timeouts.
+    // On a busy machine, a check may end either way. fallback.test.ts and contention.slow.test.ts judge the timeouts.
     await expectUsed((first.allowed ? 20 : 0) + allowed);
   });
 

@@ -1,6 +1,7 @@
 // docs/coming-from/rate-limiter-flexible.md has a wrapper that gives Tidegate the interface of rate-limiter-flexible.
 // These tests give the wrapper and the original the same random options and calls, and compare their answers. The
 // options are in seconds, and a duration of 0 means that points never expire.
+// Needs its own process: it replaces the timers.
 
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";

@@ -1,4 +1,5 @@
 // Follows the steps for billing, reviews and webhooks, with a real service and real commands.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -22,7 +23,7 @@ const normalize = (text: string) =>
     .replace(/[\w.-]+:\d{4,5}\b/g, "ADDRESS")
     .trim();
 
-test("the usage is exported, and a file is compared and then recorded", { tags: "long" }, () =>
+test("the usage is exported, and a file is compared and then recorded", () =>
   followPage("docs/admin.md", async (terminal, block) => {
     await terminal.write("all.csv", customers(500));
     await terminal.write("customers.csv", customers(2));
@@ -46,10 +47,9 @@ test("the usage is exported, and a file is compared and then recorded", { tags: 
       const changes = await terminal.run("tidegate changes --search reloaded");
       assert.equal(normalize(changes), expected);
     });
-  }),
-);
+  }));
 
-test("a threshold arrives as a webhook", { tags: "long" }, (t) =>
+test("a threshold arrives as a webhook", (t) =>
   followPage("docs/monitoring.md", async (terminal, block) => {
     const { url, received } = await startReceiver(t);
     await terminal.write("tidegate.yaml", block("thresholds:"));
@@ -60,5 +60,4 @@ test("a threshold arrives as a webhook", { tags: "long" }, (t) =>
     await eventually(() => assert.equal(received.length, 1));
     const expected = JSON.parse(normalize(block("threshold.reached")));
     assert.deepEqual(JSON.parse(normalize(received[0]!.body)), expected);
-  }),
-);
+  }));

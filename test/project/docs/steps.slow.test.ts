@@ -61,7 +61,7 @@ async function assertCommandCallsOverTls(terminal: Terminal, block: FindBlock): 
   await eventually(() => terminal.run(check));
 }
 
-test("an admin token protects admin calls, and a command calls over TLS", { tags: "long" }, () =>
+test("an admin token protects admin calls, and a command calls over TLS", { tags: "release" }, () =>
   followPage("docs/access.md", async (terminal, block) => {
     await assertLocalTokenWorks(terminal, block);
     await assertAdminCallsNeedToken(terminal, block);
@@ -77,7 +77,7 @@ test("the id of a denial leads to its key", () =>
     assert.match(await terminal.run(block("tgd_…").replace("…", id)), /\bada\b/);
   }));
 
-test("the service sends spans to the collector", { tags: "long" }, (t) =>
+test("the service sends spans to the collector", { tags: "release" }, (t) =>
   followPage("docs/monitoring.md", async (terminal, block) => {
     const collector = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
     t.onTestFinished(() => {
@@ -96,7 +96,7 @@ test("the service sends spans to the collector", { tags: "long" }, (t) =>
 
 test(
   "files of envoyproxy/ratelimit are checked, served and imported",
-  { tags: "long", skip: withoutRedis },
+  { tags: "release", skip: withoutRedis },
   (t) =>
     followPage("docs/coming-from/envoy-ratelimit.md", async (terminal, block) => {
       const redis = await startRedis();

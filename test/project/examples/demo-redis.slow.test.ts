@@ -1,6 +1,7 @@
 // Runs examples/demo with --redis, which makes it use an existing server. In its first part, all nodes race for one
 // limit of 100 requests: first each with a count of its own, then with one count in Redis. The second part makes Redis
 // fail, and demo.slow.test.ts covers it. A Redis that the demo cannot use gives the exit code 2.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
@@ -62,7 +63,6 @@ test("each node has its own share in an outage", { skip: withoutRedis }, async (
 });
 
 test("a Redis that rejects writes is reported", {
-  tags: "long",
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedisFor(t);
@@ -76,7 +76,6 @@ test("a Redis that rejects writes is reported", {
 });
 
 test("the error names a missing Redis password", {
-  tags: "long",
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedisFor(t);

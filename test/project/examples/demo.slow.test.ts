@@ -1,6 +1,7 @@
 // Runs examples/demo as a process, and reads its output. Its nodes first race for one limit of 100, and then send
 // traffic while Redis fails and recovers twice. The demo kills and freezes a redis-server of its own. With --redis, it
 // leaves the server alone, and causes the faults in a proxy. Either way it must leave nothing running.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -76,9 +77,7 @@ const NO_EXPIRY = -1;
 const TEN_MINUTES_MS = 600_000;
 
 describe("demo", { skip: withoutRedis, concurrent: true }, () => {
-  test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", {
-    tags: "long",
-  }, async () => {
+  test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", async () => {
     const { code, stdout, stderr } = await startDemo(["--seconds", "8"], environment).ended;
     assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     assertInOrder(stdout, OUTPUT_WITH_OWN_SERVER);
@@ -107,9 +106,7 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
     assert.equal(isRunning(pid), false);
   });
 
-  test("with --redis, cuts the connections and keeps the Redis running", {
-    tags: "long",
-  }, async (context) => {
+  test("with --redis, cuts the connections and keeps the Redis running", async (context) => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
     await redis.client.config("SET", "requirepass", "p@ss");

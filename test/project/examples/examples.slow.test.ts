@@ -50,7 +50,7 @@ async function runToEnd(context: TestContext, name: string): Promise<readonly st
 }
 
 test("cluster: four processes share one exact limit through a Unix socket", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   // The limit is 150.
   assert.deepEqual(await runToEnd(context, "cluster-workers"), [
@@ -75,7 +75,7 @@ function parseFigures(line: string) {
 }
 
 test("simulation: prints a line for each configuration, and no broken promise", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   const lines = await runToEnd(context, "simulation");
   const figures = lines.slice(lines.indexOf("") + 1).map(parseFigures);

@@ -96,7 +96,9 @@ describe("the contents", () => {
       assert.ok(files.length <= (MAX_FILES[name] ?? DEFAULT_MAX_FILES), `${files.length} files`);
     });
 
-    test(`packages/${name}: publint and are-the-types-wrong find nothing`, async () => {
+    test(`packages/${name}: publint and are-the-types-wrong find nothing`, {
+      tags: name === "tidegate" ? [] : "release",
+    }, async () => {
       const tarball = tarballs.get(name)!;
       const publint = join(root, "node_modules", ".bin", "publint");
       const attw = join(root, "node_modules", ".bin", "attw");
@@ -214,7 +216,9 @@ describe("with TypeScript", () => {
     { resolution: "nodenext", module: "nodenext" },
     { resolution: "bundler", module: "esnext" },
   ]) {
-    test(`a consumer type-checks with moduleResolution ${resolution}`, async () => {
+    test(`a consumer type-checks with moduleResolution ${resolution}`, {
+      tags: resolution === "nodenext" ? [] : "release",
+    }, async () => {
       const options = ["--noEmit", "--strict", "--target", "es2024", "--types", "node"];
       const args = [...options, "--module", module, "--moduleResolution", resolution];
       const check = (file: string) => runNode([TSC, ...args, file]);
@@ -228,7 +232,9 @@ describe("with TypeScript", () => {
     });
   }
 
-  test("TypeScript compiles to CommonJS, which runs with and without require() of ES modules", async () => {
+  test("TypeScript compiles to CommonJS, which runs with and without require() of ES modules", {
+    tags: "release",
+  }, async () => {
     for (const module of ["node16", "commonjs"]) {
       await runNode([TSC, "--strict", "--types", "node", "--module", module, "common.cts"]);
     }

@@ -32,7 +32,7 @@ function reformat(code: string): string {
 }
 
 test("the layout and the comments of the files do not change the script", {
-  tags: "long",
+  tags: "release",
 }, () => {
   const sources = Object.entries<string>(readSources());
   const reformatted = Object.fromEntries(sources.map(([path, code]) => [path, reformat(code)]));

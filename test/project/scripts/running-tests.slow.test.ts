@@ -1,6 +1,7 @@
 // Starts scripts/test.mjs, the script behind `npm test`, in the ways in which a contributor does, and checks its report
 // and what it leaves behind. It runs either the tests of the small package packages/schema, or a temporary project
 // whose test files are written here as strings.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -100,8 +101,8 @@ test("a passing run prints no warning, and does not count the tests of a longer 
   const { args } = createProject({
     "a.test.mjs": `
       test("warns", () => new Promise((resolve) => setImmediate(resolve, process.emitWarning("expected"))));
-      test("is slow", { tags: "release" }, () => expect.unreachable());
-      test("is slow, and needs Redis", { tags: "release", skip: false }, () => expect.unreachable());`,
+      test("is slow", () => expect.unreachable());
+      test("is slow, and needs Redis", { skip: false }, () => expect.unreachable());`,
   });
 
   const run = startNpmTest(context, args);

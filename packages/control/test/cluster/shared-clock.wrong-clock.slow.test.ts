@@ -7,14 +7,14 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { extendTimeouts } from "tidegate-test-support/timeouts";
-import { test } from "vitest";
+import { beforeAll, test } from "vitest";
 import { startNode } from "../../../server/test/frontends/admin/support.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";
 import { PATIENT_POLICIES as policies } from "../../../server/test/service-support.ts";
 import { systemTimers, type Timers } from "../../src/base/timers.ts";
 import { POLL_MS } from "../../src/cluster/cluster.ts";
 
-extendTimeouts();
+beforeAll(extendTimeouts);
 
 const HOUR_MS = 3_600_000;
 

@@ -10,13 +10,13 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { extendTimeouts } from "tidegate-test-support/timeouts";
-import { type TestContext, test } from "vitest";
+import { beforeAll, type TestContext, test } from "vitest";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../../server/test/service-support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
-extendTimeouts();
+beforeAll(extendTimeouts);
 
 test("a night in Redis outlasts an outage and all nodes", {
   skip: withoutRedis,

@@ -1,6 +1,7 @@
 // Nodes share their history of traffic, as peers or in Redis. What a node could not read is listed under `gaps`.
 // The history keeps the traffic in steps. Each request is counted in one step of each tier: 10 seconds, a minute, 10
 // minutes and an hour.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { brotliCompressSync } from "node:zlib";

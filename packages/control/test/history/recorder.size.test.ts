@@ -84,7 +84,7 @@ test("a Redis that is nearly full gets no new step, and keeps room for the count
 });
 
 test("a week of 100 busy policies is within the bound", {
-  tags: "long",
+  tags: "release",
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();

@@ -1,6 +1,7 @@
 // Simulated gossip must keep the bound of docs/reference/bounds.md under floods, partitions and steps of the clock.
 // A run ends with a verdict of each check, of which the first is on the bound. A verdict also lists the `excesses` over
 // the limit that the bound excuses. The "ideal" is one exact limiter that gets all requests.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";

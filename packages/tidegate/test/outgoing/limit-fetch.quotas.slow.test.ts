@@ -1,6 +1,7 @@
 // limitFetch paces outgoing calls by its own policy, and pauses them when the headers of a response say that the
 // server's quota is running out. These tests call models of real servers for four minutes of simulated time. The
 // callers should use most of the quota, and never be denied.
+// Needs its own process: it replaces the timers.
 
 import assert from "node:assert/strict";
 import {

@@ -1,4 +1,4 @@
-// When the history of the log is dropped. shared-log.peers.test.ts tests what is left of it.
+// When the history of the log is dropped. shared-log.peers.slow.test.ts tests what is left of it.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";

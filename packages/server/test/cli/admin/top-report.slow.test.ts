@@ -1,6 +1,7 @@
 // `tidegate top` lists the busiest and the most denied keys of a time range, and `tidegate nodes` the nodes.
 // Each test starts a service on a manual clock at 03:00 on 2 February 2027. Most use a limit of 12 a year: of six
 // requests of cost 5, two are allowed and four denied, and a cost of 13 never fits.
+// Needs its own process: it sets the time zone.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";

@@ -3,6 +3,7 @@
 // that it matches. The command runs as a process with RULES, whose windows do not end during a test.
 //
 // The tests of one `describe` share a process and its counts. The first `describe` must therefore run in order.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -304,9 +305,7 @@ for (const { name, accepted } of [
   });
 }
 
-test("SHADOW_MODE allows, and an unsupported variable is reported", {
-  tags: "long",
-}, async (t) => {
+test("SHADOW_MODE allows, and an unsupported variable is reported", async (t) => {
   const variables = { SHADOW_MODE: "true", USE_STATSD: "true" };
   const { post, counts, stderr } = await startRatelimit(t, RULES, variables);
 
@@ -318,7 +317,7 @@ test("SHADOW_MODE allows, and an unsupported variable is reported", {
   assert.match(stderr(), /USE_STATSD is not supported: set USE_PROMETHEUS=true/);
 });
 
-test("the probe can wait for the first limits of xDS", { tags: "long" }, async (t) => {
+test("the probe can wait for the first limits of xDS", async (t) => {
   const xds = { CONFIG_TYPE: "GRPC_XDS_SOTW", CONFIG_GRPC_XDS_SERVER_URL: "127.0.0.1:1" };
   const waitsForConfig = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: "true" };
   const healthWith = async (variables: Record<string, string>) =>
@@ -336,7 +335,7 @@ test("the probe can wait for the first limits of xDS", { tags: "long" }, async (
   );
 });
 
-test("a Cluster and Sentinels keep the counts", { tags: "long", skip: withoutRedis }, async (t) => {
+test("a Cluster and Sentinels keep the counts", { skip: withoutRedis }, async (t) => {
   const [cluster, watched] = await Promise.all([startRedisCluster(), startWatched(60_000)]);
   t.onTestFinished(async () => {
     await Promise.all([cluster.stop(), watched.stop()]);

@@ -1,4 +1,5 @@
 // The bound on V8's young generation. Its flags apply to a whole process, so each case has its own.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -32,9 +33,7 @@ async function youngMiB(nodeOptions: string, phase: "starting" | "serving"): Pro
   return Number(stdout);
 }
 
-test("the young generation stays at 8 MiB, or 16 during the start, unless the user has set its size", {
-  tags: "long",
-}, async () => {
+test("the young generation stays at 8 MiB, or 16 during the start, unless the user has set its size", async () => {
   assert.ok((await youngMiB("", "serving")) <= 8);
   assert.ok((await youngMiB("", "starting")) <= 16);
   assert.ok((await youngMiB("--max-semi-space-size=64", "serving")) > 32);

@@ -161,7 +161,7 @@ for (const { name, output } of [
   { name: "the pipe is closed", output: "pipe" },
 ] as const) {
   test(`a service keeps running if it cannot write its log: ${name}`, {
-    tags: "long",
+    tags: "release",
     skip: output === FULL_DISK && !existsSync(FULL_DISK),
   }, async (t) => {
     const port = await freePort();
@@ -199,7 +199,7 @@ for (const { checks, exitCode } of [
   { checks: 3, exitCode: 1 },
 ]) {
   test(`a service that cannot save exits with ${exitCode} after ${checks} checks`, {
-    tags: "long",
+    tags: "release",
   }, async (t) => {
     // A file stands in the place of the data directory.
     const directory = join(temporaryFolder("serve"), "data");
@@ -238,7 +238,7 @@ test("a command whose result cannot be written fails", {
 });
 
 test("--peek takes nothing, and a real process has the same exit code", {
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const { url } = await serve(t);
   const args = ["check", "login", "a key/ü&x=1", "--url", url];
@@ -276,7 +276,7 @@ test("the command in the banner works", async (t) => {
 });
 
 test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard error", {
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
     const { child, ended, banner } = await serve(t);
@@ -300,7 +300,7 @@ test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard erro
 });
 
 test("a second signal exits with 1 at once, even with calls in flight", {
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const { child, ended, url, stderr } = await serve(t, { TIDEGATE_DRAIN_TIMEOUT: "1h" });
   const { hostname, port } = new URL(url);
@@ -381,7 +381,7 @@ test("an invalid file exits with 2 and starts nothing", async () => {
 });
 
 test("without a terminal, each line is JSON: also warnings, and the last error", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const warnAndCrashOnSignal = `process.on("SIGUSR2", () => {
     process.emitWarning("odd");
@@ -406,7 +406,7 @@ test("without a terminal, each line is JSON: also warnings, and the last error",
 });
 
 test("without a terminal, a wrong file and a wrong host are JSON, at any log level", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const environment = { ...ANY_PORTS, TIDEGATE_HOST: FOREIGN_HOST, TIDEGATE_LOG_LEVEL: "silent" };
   await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {

@@ -7,13 +7,13 @@ import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { extendTimeouts } from "tidegate-test-support/timeouts";
-import { describe, type TestContext, test } from "vitest";
+import { beforeAll, describe, type TestContext, test } from "vitest";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";
 import { bucket, startNode } from "../../frontends/admin/support.ts";
 
-extendTimeouts();
+beforeAll(extendTimeouts);
 
 const LOG_KEYS = ["tidegate:{admin}:head", "tidegate:{admin}:log"];
 

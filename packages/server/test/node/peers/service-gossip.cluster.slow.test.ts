@@ -119,7 +119,7 @@ test("three services share one count and report their peers", async (context) =>
 });
 
 test("a killed node is logged once, and receives the counts after its restart", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
@@ -208,7 +208,7 @@ test("a stopping node sends its remaining counts and leaves", async (context) =>
 });
 
 test("a frozen node is unreachable; each side uses the whole limit or its share, by policy", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
@@ -238,7 +238,7 @@ test("a frozen node is unreachable; each side uses the whole limit or its share,
 });
 
 test("messages with another secret are rejected, counted and logged", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   await withCluster(context, FILE, async ([first, ...nodes]) => {
     // One node comes back with a wrong secret. It counts alone, and its units must not reach the others.

@@ -1,6 +1,7 @@
 // Who belongs to a cluster of gossiping service processes. The secret is not enough: a node rejects an unknown sender
 // as "unlisted" until it finds it among its members, which come from a list or from DNS. So two clusters with one
 // secret stay apart, and the members can change without the loss of a count.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -92,9 +93,7 @@ test("a node of staging at a dead node's address does not merge the clusters", a
   });
 });
 
-test("a new node waits until a member lists it, and a rolling change of the list loses no count", {
-  tags: "release",
-}, async (context) => {
+test("a new node waits until a member lists it, and a rolling change of the list loses no count", async (context) => {
   await withCluster(context, FILE, async (nodes, add) => {
     const [a, b, removed] = nodes as [ClusterNode, ClusterNode, ClusterNode];
     await takeEventually(a, 5);
@@ -147,7 +146,6 @@ async function startDnsNode(
 }
 
 test("nodes that a DNS name gets later are ready only with the counts, and outlast the first one", {
-  tags: "long",
   skip: process.platform !== "linux",
 }, async (context) => {
   const files = { "tidegate.yaml": FILE, hosts: "127.0.0.2" };

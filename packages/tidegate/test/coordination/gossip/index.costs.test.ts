@@ -8,7 +8,7 @@ import { tokenBucket } from "../../../src/index.ts";
 import { Cluster } from "./cluster.ts";
 import { createCluster, DAY_LIMIT, NOON_US, POLICIES, remainingAt } from "./five-nodes.ts";
 
-test("unused keys are eventually dropped on all nodes", { tags: "long" }, async () => {
+test("unused keys are eventually dropped on all nodes", { tags: "release" }, async () => {
   const cluster = await createCluster();
 
   for (let key = 0; key < 500; key += 1) await cluster.ask(key % 5, "api", `key:${key}`);
@@ -48,7 +48,7 @@ test("a key that becomes active again is sent alone, without the node's full sta
 });
 
 test("a count reaches a hundred nodes in slightly more rounds than their logarithm", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = new Cluster({
     policies: POLICIES,

@@ -162,7 +162,7 @@ test("random bytes are rejected, with and without a secret", { tags: "long" }, a
 });
 
 test("corrupted, truncated, joined or repeated messages crash no node", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   for (const seed of [2, 3, 4]) {
     const { cluster, messages, random, node } = await createTarget({ seed });
@@ -317,7 +317,7 @@ test("a peer that sends false state of another node silences it only for a momen
 });
 
 test("any number of unknown nodes, keys and policies takes bounded memory", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const { cluster, node } = await createTarget({ seed: 9, interval: "5s" });
   const { echo } = await forgeAnswerHeader(cluster, node);

@@ -3,6 +3,8 @@
 // it. No unit may be lost by that.
 //
 // Each key has a quota of 1,000 units a month, and the nodes run in virtual time.
+// @module-tag release
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { setFlagsFromString } from "node:v8";
@@ -21,9 +23,7 @@ function usedBytes(): number {
   return heapUsed + arrayBuffers;
 }
 
-test("keys with one request on each of three nodes take less than 500 bytes on average", {
-  tags: "release",
-}, async () => {
+test("keys with one request on each of three nodes take less than 500 bytes on average", async () => {
   const cluster = await createCluster({ interval: "100ms" });
   const before = usedBytes();
   const KEYS = 60_000;

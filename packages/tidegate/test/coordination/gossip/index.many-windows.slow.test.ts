@@ -1,4 +1,5 @@
 // This test has a process of its own, because the nodes of an earlier test may outlive a garbage collection.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";

@@ -60,7 +60,7 @@ function countMessages(cluster: Cluster) {
 }
 
 test("regions exchange messages through two nodes each, once per interval", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const count = countMessages(cluster);
@@ -104,7 +104,7 @@ test("every region queries every other, for any number of regions and any latenc
 });
 
 test("split by demand: all regions together allow the limit, and a single active one all of it", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const load = overload(3);
@@ -119,7 +119,7 @@ test("split by demand: all regions together allow the limit, and a single active
 });
 
 test("before they detect a partition, two regions allow between one limit and two", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   for (const seed of [5, 6, 7]) {
     const cluster = await createCluster({ limits: [bucket] });
@@ -175,7 +175,7 @@ test("split by weights: each region allows its part, and sends nothing to others
 });
 
 test("partitioned regions each continue, and share the limit again after the partition", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const load = overload(5);

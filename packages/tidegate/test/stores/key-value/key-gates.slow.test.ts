@@ -1,5 +1,6 @@
 // Processes that compete for one key all get their turn, however distant they are. The time is virtual and the chances
 // are seeded, so each run is the same.
+// Needs its own process: it replaces the timers.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limiter } from "tidegate";

@@ -33,7 +33,7 @@ type FloodSetup = Partial<PolicyOptions> & {
 };
 
 const KINDS_OF_CALL = Object.keys(CALLS);
-/** Each set-up is tried with every kind of call. The kinds in `short` also run without the tag "long". */
+/** Each set-up is tried with every kind of call. Only the kinds in `short` run outside a release. */
 const FLOOD_SETUPS: FloodSetup[] = [
   { coordination: "central", onStoreFailure: "allow", short: KINDS_OF_CALL },
   { coordination: "central", onStoreFailure: "deny", short: [] },
@@ -51,7 +51,7 @@ for (const { short, ...setup } of FLOOD_SETUPS) {
   // Under a longer timeout, it takes a longer flood to overload the store.
   const scale = timeout / TIMEOUT_MS;
   for (const [name, call] of Object.entries(CALLS)) {
-    const tags = short.includes(name) ? [] : "long";
+    const tags = short.includes(name) ? [] : "release";
     test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
       tags,
     }, async () => {

@@ -3,6 +3,7 @@
 // traffic goes on.
 //
 // Three nodes in virtual time have a quota of 1,000 units for each key. The key "early" is used only at the start.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { test } from "vitest";

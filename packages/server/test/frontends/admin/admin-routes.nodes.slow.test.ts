@@ -60,7 +60,7 @@ const isBlocked = async (node: Node, key: string) =>
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   const options = {
-    tags: kind === "Redis" ? [] : "long",
+    tags: kind === "Redis Cluster" ? "release" : [],
     skip: kind !== "gossip" && withoutRedis,
   };
 

@@ -43,7 +43,9 @@ test("no call follows the answer, so a process may be frozen at once", async () 
   }
 });
 
-test("a burst with the longest key and ids fits into the smallest value", async () => {
+test("a burst with the longest key and ids fits into the smallest value", {
+  tags: "release",
+}, async () => {
   const database = createMapDatabase();
   const node = openNode(database, policy, { maxValueBytes: 10_000 });
   const request = { policy: "api", key: "é".repeat(200) };

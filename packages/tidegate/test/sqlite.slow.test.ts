@@ -30,7 +30,7 @@ equalsMemory(
   onDatabase(async () => new SqliteDatabase(":memory:", { now: () => 0 })),
 );
 
-test("8 processes count exactly, although some are killed", { tags: "long" }, async () => {
+test("8 processes count exactly, although some are killed", { tags: "release" }, async () => {
   const url = join(folder, "race");
   async function clear() {
     const database = new DatabaseSync(join(url, "tidegate-counts.db"), { timeout: 30_000 });

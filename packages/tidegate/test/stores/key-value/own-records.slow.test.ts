@@ -74,7 +74,9 @@ test("denied reservations write nothing", async () => {
   assert.equal(database.counts.writes, 1);
 });
 
-test("more open reservations than the smallest value holds are all allowed and settled", async () => {
+test("more open reservations than the smallest value holds are all allowed and settled", {
+  tags: "release",
+}, async () => {
   const database = createMapDatabase();
   const node = openNode(database, policy, { maxValueBytes: 10_000 });
   const request = { ...ESTIMATE, key: "é".repeat(200) };
