@@ -1,7 +1,7 @@
 // "tidegate/koa": a middleware for Koa.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { ParameterizedContext as Context, DefaultState, Middleware, Next } from "koa";
+import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decisions/decision.ts";
 import {
   clientKey,
@@ -34,6 +34,14 @@ import { headersOf, visitOf } from "./core/visit.ts";
 export type { KeyFunction } from "./core/options/options.ts";
 export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
 
+declare module "koa" {
+  interface DefaultState {
+    /** The `Decision` of the last rate limiter that ran. Undefined if the request was skipped. */
+    // biome-ignore lint/suspicious/noExplicitAny: as in the types of Koa 3, so that the same code compiles with Koa 4
+    rateLimit?: any;
+  }
+}
+
 /** Options of `rateLimit()`. */
 export interface RateLimitOptions<Name extends string = string>
   extends CommonOptions<Context, Name>,
@@ -45,8 +53,8 @@ export interface RateLimitOptions<Name extends string = string>
   readonly refundWhen?: RefundWhen<(ctx: Context) => boolean, Name>;
 }
 
-/** Includes `DefaultState`, or Koa 4 would reject the middleware in an application that has a type for its state. */
-type State = DefaultState & { rateLimit?: Decision };
+/** Allows other fields, or Koa 4 would reject the middleware in an application that has a type for its state. */
+type State = Record<string, unknown> & { rateLimit?: Decision };
 
 /** Koa's context has both the request and the response, so the handler's state takes the place of the latter. */
 const KOA: Framework<Context, HandlerState> = {
