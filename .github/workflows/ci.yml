@@ -1,4 +1,4 @@
-# Runs .ci/run for each change. Each night and before a release, it runs all tests at their full size instead.
+# Runs .ci/run for each change. Each night and before a release, it runs all tests instead.
 name: CI
 
 on:
@@ -18,7 +18,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 150
     container:
       # The tests download Debian's packages. Ubuntu has Chromium only as a snap.
       image: node:26-bookworm

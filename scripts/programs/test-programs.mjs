@@ -32,22 +32,22 @@ const DEBIAN = {
   pgbouncer: "pgbouncer",
   pgpool: "pgpool2",
   sqlite3: "sqlite3",
+  faketime: "faketime",
   umoci: "umoci",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
 };
-if (isRelease) {
-  Object.assign(DEBIAN, { memcached: "memcached", mariadbd: "mariadb-server-core" });
-  DEBIAN.faketime = "faketime";
-}
+if (isRelease) Object.assign(DEBIAN, { memcached: "memcached", mariadbd: "mariadb-server-core" });
 
 const SHELLCHECK = "shellcheck=0.11.0";
+const SELENE = "selene=0.29.0";
+const NEWEST_REDIS = "redis-server=8.8.0";
 const PYTHON_LINTERS = "mypy==2.5.0 ruff==0.17.9";
 
 const CONDA = [
   "actionlint=1.7.12",
   SHELLCHECK,
-  "selene=0.29.0",
+  SELENE,
   "caddy=2.11.2",
   "traefik=3.7.1",
   POSTGRES,
@@ -62,12 +62,7 @@ const CONDA = [
 if (isRelease) CONDA.push("coredns=1.8.4", MYSQL, MONGODB);
 
 /** Servers that can stand in for Redis. They are not on the PATH, because some have the same name. */
-const STORES = [
-  "redis-server=6.2.6",
-  "redis-server=8.8.0",
-  "valkey-server=9.1.0",
-  "kvrocks=2.14.0",
-];
+const STORES = ["redis-server=6.2.6", NEWEST_REDIS, "valkey-server=9.1.0", "kvrocks=2.14.0"];
 
 const GO = [
   "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0",
@@ -101,19 +96,35 @@ const JAVA = [
   "redis.clients:jedis:8.0.2",
 ];
 
-export function installDebianPrograms() {
-  return downloadPrograms(DEBIAN);
+/** The programs of the tests that CI runs for every change, in scripts/testing/outside-tests.mjs. */
+const FOR_EVERY_CHANGE = {
+  debian: ["redis-server", "chromium-headless-shell", "nginx", "pgbouncer", "faketime"],
+  conda: [POSTGRES, SELENE, NEWEST_REDIS],
+  python: [ENVOY, PYTHON_HOSTS],
+};
+
+/** Installs only the programs of the tests that run for every change. It continues after a problem. */
+export function installUsualPrograms() {
+  const { debian, conda, python } = FOR_EVERY_CHANGE;
+  return firstProblem([
+    downloadPrograms(Object.fromEntries(debian.map((program) => [program, DEBIAN[program]]))),
+    ...conda.map(installCondaProgram),
+    ...python.map(installPythonPackage),
+  ]);
 }
 
-/** Installs all programs that are not from Debian. It continues after a problem. */
-export function installOtherPrograms() {
-  const problems = [];
-  for (const name of [...CONDA, ...STORES]) problems.push(installCondaProgram(name));
-  for (const name of GO) problems.push(buildGoProgram(name));
-  for (const name of [...PYTHON_PACKAGES, MODEL_CLIENTS]) problems.push(installPythonPackage(name));
-  for (const name of JAVA) problems.push(downloadJavaLibrary(name));
-  return problems.find((problem) => problem !== undefined);
+/** Installs all programs. It continues after a problem. */
+export function installAllPrograms() {
+  return firstProblem([
+    downloadPrograms(DEBIAN),
+    ...[...CONDA, ...STORES].map(installCondaProgram),
+    ...GO.map(buildGoProgram),
+    ...[...PYTHON_PACKAGES, MODEL_CLIENTS].map(installPythonPackage),
+    ...JAVA.map(downloadJavaLibrary),
+  ]);
 }
+
+const firstProblem = (problems) => problems.find((problem) => problem !== undefined);
 
 /** Installs only the linters, and the frameworks whose types mypy reads. */
 export function installLinters() {

@@ -25,7 +25,7 @@ export default class Reporter extends DefaultReporter {
     this.log(describe(counts));
 
     if (counts.passed + counts.failed === 0) {
-      this.log("No test has run. Check the name that you gave, or add --long.");
+      this.log("No test has run. Check the name that you gave, or try npm run test:release.");
     }
   }
 

@@ -23,7 +23,7 @@ for (const { file, test: name, seed, full } of FAILED) {
     const escaped = name.replace(/[^\w ]/g, "\\$&");
     const options = ["--long", `--seed=${seed}`, `--testNamePattern=(^| )${escaped}$`];
     const args = ["scripts/test.mjs", ...options, ...(full ? ["--full"] : []), file];
-    const env = { ...process.env, FORCE_COLOR: "0", TIDEGATE_TEST_RELEASE: full ? "1" : "" };
+    const env = { ...process.env, FORCE_COLOR: "0" };
 
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env }).catch(
       (error) => assert.fail(error.stdout + error.stderr),

@@ -207,7 +207,7 @@ function listAboveThreshold(some: readonly Customer[]): string[] {
   );
 }
 
-test("the exports of two months equal the ledger", { tags: "release" }, async (t) => {
+test("the exports of two months equal the ledger", async (t) => {
   const { url: receiver, webhooks } = await startReceiver(t);
   const webhook = { url: receiver, secret: `whsec_${btoa("a secret of 32 bytes for a test.")}` };
   const deployment = await ShiftedDeployment.create({ policies: { api: POLICY }, webhook });

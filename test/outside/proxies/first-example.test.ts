@@ -42,14 +42,15 @@ const CADDY = {
  reverse_proxy 127.0.0.1:BACK {\n health_uri /health\n health_interval 2s\n }\n}\n`,
 };
 
+const USUAL_NGINX = {
+  name: "nginx with X-Forwarded-For",
+  ...nginx("proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"),
+};
 const PROXIES = [
   { name: "nginx with proxy_pass alone", ...nginx(""), isSilent: true },
   { name: "nginx with X-Real-IP", ...nginx("proxy_set_header X-Real-IP $remote_addr;") },
   { name: "nginx with Forwarded", ...nginx('proxy_set_header Forwarded "for=$remote_addr";') },
-  {
-    name: "nginx with X-Forwarded-For",
-    ...nginx("proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"),
-  },
+  USUAL_NGINX,
   { name: "HAProxy without options", ...haproxy(""), isSilent: true },
   { name: "HAProxy with forwardfor", ...haproxy("option forwardfor") },
   { name: "Caddy", ...CADDY },
@@ -145,44 +146,47 @@ async function countAllowed(count: number, signUp: (index: number) => Promise<nu
   return allowed;
 }
 
-describe("the first example", { tags: "release" }, () => {
+describe("the first example", () => {
   beforeAll(() => {
     const tarballs = packPackages(temporaryFolder("packed"), ["tidegate"]);
     ({ folder } = install(...tarballs.values(), "express@5.3.0", "ioredis@6.2.0"));
   });
 
-  test.for(PROXIES)("behind $name", async (proxy, context) => {
-    const { application, port: back } = await startExample(context);
-    const port = await startProxy(context, proxy, back);
-
-    const browser = await launchChromium([
-      "--ignore-certificate-errors",
-      "--host-resolver-rules=MAP shop.example 127.0.0.1",
-    ]);
-    context.onTestFinished(() => browser.close());
-    const page = await browser.newPage();
-    // First a developer's browser, past the proxy, and then a visitor.
-    for (const url of [`http://localhost:${back}/`, `https://shop.example:${port}/`]) {
-      await page.goto(url);
-      await page.evaluate(() => fetch("/cart", { method: "POST" }));
-    }
-
-    const forge = (index: number) => {
-      const address = `203.0.113.${index}`;
-      const forged = {
-        "x-forwarded-for": address,
-        forwarded: `for=${address}`,
-        "x-real-ip": address,
-      };
-      return send(port, "/signup", 99, { ...FROM_PAGE, ...forged, connection: "x-forwarded-for" });
-    };
-    const forged = await countAllowed(20, forge);
-    const newcomers = await countAllowed(10, (index) =>
-      send(port, "/signup", index + 2, FROM_PAGE),
-    );
-
-    assert.deepEqual({ forged, newcomers }, { forged: 5, newcomers: "isSilent" in proxy ? 0 : 10 });
-    const messages = () => application.log.match(/proxy_set_header X-Forwarded-For/g)?.length ?? 0;
-    await eventually(() => assert.equal(messages(), "isSilent" in proxy ? 1 : 0));
-  });
+  for (const proxy of PROXIES) {
+    const tags = proxy === USUAL_NGINX ? [] : "release";
+    test(`behind ${proxy.name}`, { tags }, (context) => visitBehind(proxy, context));
+  }
 });
+
+async function visitBehind(proxy: (typeof PROXIES)[number], context: TestContext): Promise<void> {
+  const { application, port: back } = await startExample(context);
+  const port = await startProxy(context, proxy, back);
+
+  const browser = await launchChromium([
+    "--ignore-certificate-errors",
+    "--host-resolver-rules=MAP shop.example 127.0.0.1",
+  ]);
+  context.onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  // First a developer's browser, past the proxy, and then a visitor.
+  for (const url of [`http://localhost:${back}/`, `https://shop.example:${port}/`]) {
+    await page.goto(url);
+    await page.evaluate(() => fetch("/cart", { method: "POST" }));
+  }
+
+  const forge = (index: number) => {
+    const address = `203.0.113.${index}`;
+    const forged = {
+      "x-forwarded-for": address,
+      forwarded: `for=${address}`,
+      "x-real-ip": address,
+    };
+    return send(port, "/signup", 99, { ...FROM_PAGE, ...forged, connection: "x-forwarded-for" });
+  };
+  const forged = await countAllowed(20, forge);
+  const newcomers = await countAllowed(10, (index) => send(port, "/signup", index + 2, FROM_PAGE));
+
+  assert.deepEqual({ forged, newcomers }, { forged: 5, newcomers: "isSilent" in proxy ? 0 : 10 });
+  const messages = () => application.log.match(/proxy_set_header X-Forwarded-For/g)?.length ?? 0;
+  await eventually(() => assert.equal(messages(), "isSilent" in proxy ? 1 : 0));
+}

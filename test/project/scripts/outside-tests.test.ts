@@ -1,56 +1,34 @@
-// The tests in test/outside run other programs, and take too long to run them all for every change. A script chooses
-// those of the list ALWAYS, and adds those that the table BY_CHANGE names for a changed path. Both name files by a
-// prefix. These tests check that choice, and which files count as changed.
+// The tests in test/outside run other programs, and take too long to run them all for every change. A script chooses a
+// fixed set, and adds the changed test files. These tests check that choice, and which files count as changed.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
-import { allFiles, ROOT } from "../../tidy/repository-files.ts";
+import { exists, ROOT } from "../../tidy/repository-files.ts";
 
 const { findChangedFiles } = await import(`${ROOT}scripts/testing/changed-files.mjs`);
-const { ALWAYS, BY_CHANGE, chooseOutsideTests } = await import(
-  `${ROOT}scripts/testing/outside-tests.mjs`
-);
+const { ALWAYS, chooseOutsideTests } = await import(`${ROOT}scripts/testing/outside-tests.mjs`);
 
-/** The tests that run for every change. */
-const alwaysRun: string[] = chooseOutsideTests([]);
-const addedBy = (path: string): string[] =>
-  chooseOutsideTests([path]).filter((file: string) => !alwaysRun.includes(file));
-
-test("each path in the table exists", () => {
-  const tests = [...ALWAYS, ...Object.values(BY_CHANGE).flat()].map(
-    (name) => `test/outside/${name}`,
+test("each file of the fixed set exists", () => {
+  assert.deepEqual(
+    ALWAYS.filter((file: string) => !exists(file)),
+    [],
   );
-  const files = allFiles();
-
-  for (const prefix of [...Object.keys(BY_CHANGE), ...tests]) {
-    const exists = files.some((file) => file.startsWith(prefix));
-    assert.ok(exists, prefix);
-  }
 });
 
-test("an unknown change runs the fixed set", () => {
-  assert.ok(alwaysRun.includes("test/outside/stores/postgres.test.ts"));
-  assert.deepEqual(addedBy("new-folder/deleted.md"), []);
+test("a change of sources, pages or helpers runs only the fixed set", () => {
+  const changed = ["packages/tidegate/src/index.ts", "README.md", "test/outside/hosts/compare.ts"];
+
+  assert.deepEqual(chooseOutsideTests(changed), ALWAYS);
 });
 
-const TESTS_BY_CHANGED_PATH = {
-  "packages/tidegate/src/outgoing/limit-fetch.ts": ["models/charges", "models/gateway"],
-  "docs/start/service.md": ["clients/languages", "project/site"],
-  // A changed test adds itself, and a changed helper adds the tests of its folder.
-  "test/outside/hosts/go.test.ts": ["hosts/go"],
-  "test/outside/hosts/compare.ts": ["hosts/go", "hosts/javascript", "hosts/python"],
-};
+test("a changed test file runs too, once, unless it was deleted", () => {
+  const added = "test/outside/hosts/go.test.ts";
+  const changed = [added, ALWAYS[0], "test/outside/hosts/deleted.test.ts"];
 
-for (const [path, names] of Object.entries(TESTS_BY_CHANGED_PATH)) {
-  test(`a change of ${path} adds its tests`, () => {
-    assert.deepEqual(
-      addedBy(path),
-      names.map((name) => `test/outside/${name}.test.ts`),
-    );
-  });
-}
+  assert.deepEqual(chooseOutsideTests(changed), [...ALWAYS, added]);
+});
 
 /**
  * Creates a repository on the branch "topic", which has one commit that renames "old" to "moved". Since it branched
