@@ -28,7 +28,6 @@ const env = {
   ...process.env,
   TIDEGATE_TEST_RELEASE: "1",
   TIDEGATE_TEST_RESULTS: resultsFile,
-  TIDEGATE_TEST_COMMAND: await buildCommand(),
 };
 
 const isWholeRun = paths.length === 0 && options.length === 0;
@@ -44,12 +43,13 @@ async function runWhole() {
 
   if (remaining.includes(CHECKS))
     recordResult(resultsFile, { step: CHECKS, hasPassed: await checkAll() });
+  env.TIDEGATE_TEST_COMMAND = await buildCommand();
   await runFiles(remaining.filter((step) => step !== CHECKS));
 
   const failed = readResults(resultsFile).filter((result) => !result.hasPassed);
   const unfinished = findRemainingSteps();
   for (const { step } of failed) console.log(`Failed: ${step}`);
-  console.log(`${failed.length} steps have failed, and ${unfinished.length} have no result.`);
+  console.log(`Failed steps: ${failed.length}. Steps without a result: ${unfinished.length}.`);
 
   // After a complete run, the next one starts from the beginning.
   if (unfinished.length === 0) rmSync(resultsFile);

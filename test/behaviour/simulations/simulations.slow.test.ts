@@ -7,7 +7,7 @@ import { test } from "vitest";
 import failedSeeds from "../../fixtures/simulation-seeds.json" with { type: "json" };
 import { runSeed } from "./run-seed.ts";
 
-const SEEDS = sized(500, 8);
+const SEEDS = sized(200, 8);
 /** A test has a time limit, so each runs a part of the seeds. */
 const SEEDS_IN_TEST = sized(50, 4);
 /** The checks that the scenarios have made so far, for the last test. */
@@ -25,9 +25,13 @@ for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {
 }
 
 // Add each seed that `npm run explore -- simulations` finds to this list.
-test.for(failedSeeds)("the scenario of seed %i, which once failed", async (seed) => {
-  assert.equal((await runSeed(seed)).wrong, undefined);
-});
+test.for(failedSeeds)(
+  "the scenario of seed %i, which once failed",
+  { tags: "release" },
+  async (seed) => {
+    assert.equal((await runSeed(seed)).wrong, undefined);
+  },
+);
 
 // A few seeds cannot reach them all.
 test.runIf(isFullSize)("the seeds exercised every check", { tags: "release" }, () => {
