@@ -59,14 +59,14 @@ async function serve(context: TestContext, project: string, store: string) {
   }
 
   /** If the key has several layers, the error lists them, and the first is removed. */
-  async function remove(removal: object): Promise<void> {
+  async function remove(removal: { key: string; plan?: boolean; change?: string }): Promise<void> {
     try {
       await admin.call("DELETE", "/policies/api/overrides", removal);
     } catch (error) {
       const { message } = error as Error;
       const layer = /^409.*?#(\d+)/s.exec(message);
       if (layer === null) assert.match(message, /^404/);
-      else await remove({ ...removal, change: layer[1] });
+      else await remove({ key: removal.key, change: layer[1]! });
     }
   }
   return { ...admin, stateOf, remove };
