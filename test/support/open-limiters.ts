@@ -9,6 +9,14 @@ import { limiterWatch } from "../../packages/tidegate/src/platform/limiter-watch
 const MAX_FRAMES = 40;
 const TEST_FRAME = /^\s+at (?!.*(node_modules|support\/(open-limiters|set-up)\.ts)).*\/test\//;
 
+/** By limiter: the function that takes it off the list of open ones. */
+const forgetters = new WeakMap<object, () => void>();
+
+/** Exempts a limiter, for a test of an application that never closes it. Its file needs its own process. */
+export function leaveOpen(limiter: object): void {
+  forgetters.get(limiter)?.();
+}
+
 /** Follows the limiters that are created from now on. Returns a function that throws if one of them is still open. */
 export function watchLimiters(): () => void {
   const open = new Set<{ readonly stack: string[] }>();
@@ -18,7 +26,9 @@ export function watchLimiters(): () => void {
 
     const entry = { stack: readStack() };
     open.add(entry);
-    (limiter as Limiter).onClose!(() => open.delete(entry));
+    const forget = () => void open.delete(entry);
+    forgetters.set(limiter, forget);
+    (limiter as Limiter).onClose!(forget);
   };
 
   return () => {

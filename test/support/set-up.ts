@@ -1,7 +1,8 @@
 // Runs before each test file.
 
-import { afterAll, beforeEach, vi } from "vitest";
+import { afterAll, aroundAll, beforeEach, vi } from "vitest";
 import { TOKEN_ENVIRONMENT } from "./admin-token.ts";
+import { watchLimiters } from "./open-limiters.ts";
 
 Object.assign(process.env, TOKEN_ENVIRONMENT);
 
@@ -12,6 +13,13 @@ const printWarning = (warning: Error) => warn(String(warning));
 process.on("warning", printWarning);
 afterAll(() => {
   process.off("warning", printWarning);
+});
+
+// The check runs after all of the file's own hooks, which may close its limiters.
+const assertLimitersClosed = watchLimiters();
+aroundAll(async (runFile) => {
+  await runFile();
+  assertLimitersClosed();
 });
 
 beforeEach(({ task, onTestFinished }) => {

@@ -16,6 +16,7 @@ import express from "express";
 import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, rateLimit } from "tidegate/express";
 import { InMemory, wrapStore } from "tidegate/internal";
+import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { asShared } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, it } from "vitest";
@@ -179,23 +180,25 @@ function createLimiterWithHeldChecks() {
   const memory = new InMemory({ clock: createManualClock() });
   const checkArrived = Promise.withResolvers<void>();
   const mayAnswer = Promise.withResolvers<void>();
-  const limiter = createLimiter({
-    store: wrapStore(
-      asShared({
-        peek: (part) => memory.peek(part),
-        async check(part) {
-          checkArrived.resolve();
-          await mayAnswer.promise;
-          return memory.check(part);
-        },
-        ping() {},
-        run: () => assert.fail("only checks are asked for"),
-        attach() {},
-        detach() {},
-      }),
-    ),
-    policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
-  });
+  const limiter = closeAfterTest(
+    createLimiter({
+      store: wrapStore(
+        asShared({
+          peek: (part) => memory.peek(part),
+          async check(part) {
+            checkArrived.resolve();
+            await mayAnswer.promise;
+            return memory.check(part);
+          },
+          ping() {},
+          run: () => assert.fail("only checks are asked for"),
+          attach() {},
+          detach() {},
+        }),
+      ),
+      policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
+    }),
+  );
   return { limiter, checkArrived: checkArrived.promise, answerChecks: () => mayAnswer.resolve() };
 }
 

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { eventually } from "tidegate-test-support/eventually";
 import { createMapDatabase } from "tidegate-test-support/map-database";
+import { leaveOpen } from "tidegate-test-support/open-limiters";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test, vi } from "vitest";
 import { createBuiltInStore } from "../../src/database-store.ts";
@@ -30,6 +31,7 @@ async function connect(context: TestContext) {
 
 async function handleRequest(options: Pick<LimiterOptions, "store" | "telemetry">) {
   const limiter = createLimiter({ policies, ...options });
+  leaveOpen(limiter);
   assert.equal((await limiter.check({ policy: "api", key: "ann" })).source, "store");
   return limiter;
 }

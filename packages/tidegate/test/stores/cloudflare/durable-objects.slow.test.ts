@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { type Clock, createLimiter, fixedWindow, manualClock, type Telemetry } from "tidegate";
 import { durableObjectStore, type ObjectBinding, type ObjectStorage } from "tidegate/cloudflare";
+import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
@@ -72,13 +73,15 @@ test("a failing object has a circuit of its own, which later calls close without
     return { fetch: () => Promise.reject(new Error("overloaded")) };
   };
   const states: string[] = [];
-  const limiter = createLimiter({
-    store: durableObjectStore({ binding: { getByName }, waitUntil, objects: 2 }),
-    policies: { api: { limits } },
-    clock,
-    internal: { timer: timerThatNeverFires },
-    telemetry: { onCircuitChange: ({ node, state }) => states.push(`${node} ${state}`) },
-  });
+  const limiter = closeAfterTest(
+    createLimiter({
+      store: durableObjectStore({ binding: { getByName }, waitUntil, objects: 2 }),
+      policies: { api: { limits } },
+      clock,
+      internal: { timer: timerThatNeverFires },
+      telemetry: { onCircuitChange: ({ node, state }) => states.push(`${node} ${state}`) },
+    }),
+  );
   const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;
 
   // The key "a" is in the failing object, and "b" in the other one.
@@ -112,11 +115,13 @@ const optionsWith = (fetch: () => Promise<Response>) => ({
 const notFound = async () => new Response("", { status: 404 });
 
 function limiterWith(fetch: () => Promise<Response>, telemetry: Telemetry = { onWarning() {} }) {
-  return createLimiter({
-    store: durableObjectStore(optionsWith(fetch)),
-    policies: { api: { limits } },
-    telemetry,
-  });
+  return closeAfterTest(
+    createLimiter({
+      store: durableObjectStore(optionsWith(fetch)),
+      policies: { api: { limits } },
+      telemetry,
+    }),
+  );
 }
 
 test("the default timeout is 500 ms", async () => {
