@@ -11,9 +11,11 @@ import {
   type Decision,
   fixedWindow,
   type PolicyOptions,
+  TidegateError,
   tokenBucket,
+  type Warning,
 } from "tidegate";
-import { partsOf } from "tidegate/internal";
+import { markNotRun, partsOf } from "tidegate/internal";
 import { describe, test } from "vitest";
 import { sendChecks } from "./credit-nodes.ts";
 import { COUNT_NODES_MS, createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
@@ -212,6 +214,37 @@ describe("under a quota, with a store that is slower than the timeout", () => {
     assert.equal(usage.limits[0]!.used, ofOthers + 7);
     await nodes.close();
   });
+
+  test.for(["an answer", "the news that it never ran"])(
+    "a report that gets %s after its timeout counts once, even after a long outage",
+    async (result) => {
+      const warnings: string[] = [];
+      const telemetry = { onWarning: ({ code }: Warning) => void warnings.push(code) };
+      const nodes = createHybridNodes(limits, settings, { telemetry });
+      const { store, timer } = nodes;
+
+      await fromAfar(nodes, async () => {
+        await openCircuitByLateAnswers(nodes);
+        const { run } = store;
+        store.run = async (report) => {
+          Object.assign(store, { run, delay: undefined });
+          const outcome = result === "an answer" ? run(report) : undefined;
+          store.set("down");
+          await new Promise<void>((resolve) => timer.after(1_100, resolve));
+          if (outcome !== undefined) return outcome;
+          throw markNotRun(new TidegateError("STORE_UNAVAILABLE", "no connection"));
+        };
+        assert.equal((await nodes.check("k", 7)).allowed, true);
+      });
+      await timer.advanceMs(70_000);
+      store.set("up");
+      await timer.advanceMs(15_000);
+
+      assert.equal((await nodes.limiter.usage({ policy: "api", key: "k" })).limits[0]!.used, 7);
+      assert.ok(!warnings.includes("TIDEGATE_UNITS_LOST"));
+      await nodes.close();
+    },
+  );
 
   test("a node stops once another has used up the quota", async () => {
     const nodes = createHybridNodes(limits, settings, { count: 2 });
