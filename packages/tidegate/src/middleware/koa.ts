@@ -53,8 +53,8 @@ export interface RateLimitOptions<Name extends string = string>
   readonly refundWhen?: RefundWhen<(ctx: Context) => boolean, Name>;
 }
 
-/** Allows other fields, or Koa 4 would reject the middleware in an application that has a type for its state. */
-type State = Record<string, unknown> & { rateLimit?: Decision };
+/** The middleware's `ctx.state`. It allows other fields, because Koa 4 compares it with the application's own type. */
+export type RateLimitState = Record<string, unknown> & { rateLimit?: Decision };
 
 /** Koa's context has both the request and the response, so the handler's state takes the place of the latter. */
 const KOA: Framework<Context, HandlerState> = {
@@ -83,7 +83,9 @@ const responseOf = (ctx: Context) => ctx.res as ServerResponse;
  * @example
  * app.use(rateLimit({ limiter, policy: "api" }));
  */
-export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): Middleware<State> {
+export function rateLimit<Name extends string>(
+  options: RateLimitOptions<Name>,
+): Middleware<RateLimitState> {
   const guard = new Guard(KOA, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
 
@@ -119,7 +121,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  */
 export function limitRequests(
   options: ShortForm<RateLimitOptions>,
-): Middleware<State> & OwnLimiter<Context> {
+): Middleware<RateLimitState> & OwnLimiter<Context> {
   const longForm = toLongForm(options, KOA.extraOptions);
   return withOwnLimiter(rateLimit(longForm), longForm);
 }
