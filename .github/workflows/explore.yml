@@ -12,7 +12,7 @@ permissions:
 jobs:
   explore:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       image: node:26-bookworm
       options: --init
@@ -21,3 +21,5 @@ jobs:
         with:
           persist-credentials: false
       - run: npm run explore -- 60
+      - if: ${{ !cancelled() }}
+        run: npm run explore -- faults

@@ -56,10 +56,9 @@ function* drawGroups(files) {
 /** Resolves with the failures, in the form of test/fixtures/failed-seeds.json. */
 async function runWithNewSeed(paths, full) {
   const seed = randomInt(2, 1e9);
-  const size = full ? { TIDEGATE_TEST_LONG: "1", TIDEGATE_TEST_RELEASE: "1" } : {};
   const reporters = ["--reporter=./scripts/testing/reporter.mjs", "--reporter=json"];
   const options = [...reporters, `--outputFile.json=${RESULTS}`];
-  const env = { ...process.env, ...size };
+  const env = { ...process.env, TIDEGATE_TEST_LONG: "1", TIDEGATE_TEST_RELEASE: "1" };
   const code = await runVitest(
     { paths, options, seed: String(seed), isFullSize: full },
     env,
@@ -89,9 +88,7 @@ function readFailedTests() {
 function printFailure(failure) {
   const { file, test, seed, full } = failure;
   console.log(`\nFailed: ${test ?? "an error outside the tests"}`);
-  console.log(
-    `Replay: npm ${full ? "run test:release -- --full" : "test --"} --seed ${seed} ${file}`,
-  );
+  console.log(`Replay: npm run test:release -- ${full ? "--full " : ""}--seed ${seed} ${file}`);
   if (test === undefined) return;
 
   console.log("Keep it: mend the fault, and add this to test/fixtures/failed-seeds.json:");
