@@ -78,14 +78,14 @@ export class CallWaits {
   }
 
   /**
-   * Whether a single round trip exceeds the timeout of these calls, and no load explains that. The database is then
-   * slow and not busy. If its answers counted as busy, each would let the next call wait beyond its timeout too.
+   * Whether the database was silent for longer than the timeout of these calls, and no flood of them explains that. It
+   * is then slow and not busy. If its answers counted as busy, each would let the next call wait beyond its timeout.
    */
   isDatabaseTooSlow(calls: readonly WaitingCall[]): boolean {
     const { database } = this.#sources;
     if (calls.length >= FULL_LOAD) return false;
 
-    return calls.every(({ call }) => database.latencyUs > 1_000 * timeoutMsOf(call));
+    return calls.every(({ call }) => database.silenceUs > 1_000 * timeoutMsOf(call));
   }
 
   /**

@@ -34,6 +34,7 @@ import { type Gate, type KeyGates, measureClosedUs } from "./key-gates.ts";
 import type { KeyQueue } from "./key-queue.ts";
 import { MovedRecords } from "./moved-records.ts";
 import { KEPT_RECORD_BYTES, type OwnRecords, omitOwnDenials } from "./own-records.ts";
+import type { SlownessWatch } from "./slowness-watch.ts";
 import type { StoreWarnings } from "./store-warnings.ts";
 import { decodeValue, encodeValue, isLive, type StoredValue } from "./stored-value.ts";
 import type { WriteStamps } from "./write-stamps.ts";
@@ -49,6 +50,7 @@ export interface CommitContext {
   readonly ownRecords: OwnRecords;
   readonly contention: Contention;
   readonly waits: CallWaits;
+  readonly slowness: SlownessWatch;
   readonly warnings: StoreWarnings;
   readonly maxValueBytes: number;
   readonly counts: CountFeed;
@@ -214,7 +216,7 @@ export class KeyCommit {
     const { key } = this.#queue;
 
     const reading = database.get(key);
-    const [entry, gate] = await this.#step(
+    const [entry, gate] = await this.#timedStep(
       Promise.all([reading, gates.isDue(key) ? gates.read(key, reading) : undefined]),
     );
     guesses.recordRead(key, entry);
@@ -243,7 +245,9 @@ export class KeyCommit {
     const { value, ttlSeconds } = plan.write;
 
     this.#unconfirmed = [...this.#batch];
-    const written = await this.#step(database.compareAndSet(key, { expected, value, ttlSeconds }));
+    const written = await this.#timedStep(
+      database.compareAndSet(key, { expected, value, ttlSeconds }),
+    );
     if (written === false) {
       this.#refused = { ...plan, expected };
       return false;
@@ -272,6 +276,15 @@ export class KeyCommit {
     const isSlow = (waiting: WaitingCall) =>
       waits.usedShare(waiting) > SLOW_SHARE && !waits.isLate(waiting);
     if (this.#batch.some(isSlow)) this.recordWait(startedAt);
+    return result;
+  }
+
+  /** Like step(), for one that surely reaches the database, and so shows how slow that is. */
+  async #timedStep<Result>(roundTrip: Promise<Result>): Promise<Result> {
+    const { clock, slowness } = this.#context;
+    const startedAt = clock.steady();
+    const result = await this.#step(roundTrip);
+    slowness.recordRoundTrip(startedAt, this.#batch);
     return result;
   }
 

@@ -1,6 +1,7 @@
 // The warnings that only this store has. Each is given once.
 
 import { SECOND_US } from "../../platform/time-units.ts";
+import { suggestTimeoutMs } from "../../policy/policy-settings.ts";
 import { Listeners } from "../../ports/listeners.ts";
 
 /** Clocks that follow a time server differ by far less. */
@@ -19,6 +20,15 @@ export class StoreWarnings {
       `A key of the store is ${Math.round(leadUs / SECOND_US)} s ahead of this machine's clock, so the clocks ` +
         "of your machines differ. A key follows the fastest clock, and its windows end that much early, until the " +
         "database deletes it. Synchronise the clocks, as with NTP.",
+    );
+  }
+
+  warnOfSlowness(tookMs: number, timeoutMs: number): void {
+    this.#warnOnce(
+      "TIDEGATE_STORE_SLOW",
+      `The shared store answered after ${tookMs} ms. The timeout is ${timeoutMs} ms, but checks wait longer, because ` +
+        "other answers keep arriving. Use a closer database or a larger pool of connections, or set timeout to " +
+        `"${suggestTimeoutMs(tookMs)}ms".`,
     );
   }
 

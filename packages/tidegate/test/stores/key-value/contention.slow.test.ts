@@ -1,5 +1,5 @@
-// A timeout bounds the silence of the database, so a check may take longer if answers keep coming. But a database whose
-// every round trip exceeds the timeout is slow, and must not count as busy. The time is virtual.
+// A timeout bounds the silence of the database, so a check may take longer if answers keep coming. If every round trip
+// exceeds the timeout, the store must warn, whether its checks then wait or time out. The time is virtual.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Decision, fixedWindow } from "tidegate";
@@ -40,10 +40,11 @@ async function openNode(database: KeyValueDatabase) {
 }
 
 test.for([
-  { traffic: "one check after another", everyMs: 60, keys: 1_000 },
-  { traffic: "overlapping checks", everyMs: 20, keys: 1_000 },
-  { traffic: "overlapping checks of one key", everyMs: 20, keys: 1 },
-])("after a stall, a slow database times out and is reported: $traffic", async (load) => {
+  { traffic: "one check after another", everyMs: 60, keys: 1_000, source: "fail-closed" },
+  { traffic: "overlapping checks of one key", everyMs: 20, keys: 1, source: "fail-closed" },
+  // The database is never silent, so this could as well be a flood through a small pool.
+  { traffic: "overlapping checks of many keys", everyMs: 20, keys: 1_000, source: "store" },
+])("after a stall, a slow database is reported: $traffic", async (load) => {
   let oneWayMs = 1;
   const node = await openNode(createMapDatabase(() => delay(oneWayMs)));
   oneWayMs = 25;
@@ -57,7 +58,7 @@ test.for([
   await vi.advanceTimersByTimeAsync(200);
 
   const afterHalfASecond = (await Promise.all(checks)).slice(Math.ceil(500 / load.everyMs));
-  assert.deepEqual(sourcesOf(afterHalfASecond), ["fail-closed"]);
+  assert.deepEqual(sourcesOf(afterHalfASecond), [load.source]);
   assert.ok(node.warnings.includes("TIDEGATE_STORE_SLOW"), `${node.warnings}`);
 });
 
@@ -89,12 +90,15 @@ test("checks with ids are decided by a database whose round trip takes most of t
 });
 
 test.for([
-  { callerCount: 20, turns: 1 },
-  { callerCount: 50, turns: 1 },
-  { callerCount: 40, turns: 5 },
+  { callerCount: 20, turns: 1, warnings: [] },
+  { callerCount: 50, turns: 1, warnings: [] },
+  // These floods last for over a second, in which every round trip exceeds the timeout.
+  { callerCount: 40, turns: 8, warnings: ["TIDEGATE_STORE_SLOW"] },
+  { callerCount: 20, turns: 15, warnings: ["TIDEGATE_STORE_SLOW"] },
+  { callerCount: 8, turns: 30, warnings: ["TIDEGATE_STORE_SLOW"] },
 ])(
-  "a small pool that keeps answering is no outage: $callerCount callers",
-  async ({ callerCount, turns }) => {
+  "a small pool that keeps answering is no outage: $callerCount callers with $turns checks each",
+  async ({ callerCount, turns, warnings }) => {
     const database = createMapDatabase();
     let connection = Promise.resolve();
     const inTurn = <Result>(operation: () => Promise<Result>) => {
@@ -114,7 +118,7 @@ test.for([
     await Promise.all([...callers, vi.advanceTimersByTimeAsync(3_000)]);
 
     assert.deepEqual(sourcesOf(decisions), ["store"]);
-    assert.deepEqual(node.warnings, []);
+    assert.deepEqual(node.warnings, warnings);
   },
 );
 
