@@ -123,6 +123,27 @@ describe("in an outage", () => {
     await nodes.close();
   });
 
+  for (const fault of ["down", "hung"] as const) {
+    test(`credit ends within two seconds, although most of it is unused: ${fault}`, async () => {
+      const limits = [tokenBucket({ capacity: 500_000, refill: "10000/s" })];
+      const nodes = await createNodes({ limits });
+      assert.equal((await sendCheck(nodes)).source, "credit");
+
+      nodes.store.set(fault);
+      for (let ms = 0; ms < OUTAGE_MS; ms += 20) {
+        void sendCheck(nodes);
+        // Such a cost needs the store, so these checks notice the outage.
+        void sendCheck(nodes, { key: `new-${ms}`, cost: 100_000 });
+        await nodes.timer.advanceMs(20);
+      }
+      assert.equal((await sendCheck(nodes)).source, "fail-open");
+
+      nodes.store.set("up");
+      nodes.store.thaw();
+      await nodes.close();
+    });
+  }
+
   test("onStoreFailure decides the other keys, and their debts are paid afterwards", async () => {
     const nodes = await createNodesInOutage();
     const recoveryMs = 10_000;
