@@ -16,6 +16,11 @@ const RELEASE_REPORTER = join(root, "scripts", "testing", "release-reporter.mjs"
 
 ensurePackages();
 const { paths, options, seed, isFullSize } = readArguments(process.argv.slice(2));
+// Otherwise a mistyped path would start the whole run.
+if (options.length > 0 && !options[0].startsWith("-")) {
+  console.error(`There is no test file or folder ${options[0]}.`);
+  process.exit(2);
+}
 if (seed !== undefined) options.push(`--seed=${seed}`);
 if (isFullSize) options.push("--full");
 
@@ -29,6 +34,9 @@ const env = {
   TIDEGATE_TEST_RELEASE: "1",
   TIDEGATE_TEST_RESULTS: resultsFile,
 };
+// Services start from the bundle. A few named files use the sources, so that an edit needs no new build.
+const namesOnlyFiles = paths.length > 0 && paths.every((path) => allFiles.includes(path));
+if (!namesOnlyFiles) env.TIDEGATE_TEST_COMMAND = await buildCommand();
 
 const isWholeRun = paths.length === 0 && options.length === 0;
 const hasPassed = isWholeRun
@@ -43,7 +51,6 @@ async function runWhole() {
 
   if (remaining.includes(CHECKS))
     recordResult(resultsFile, { step: CHECKS, hasPassed: await checkAll() });
-  env.TIDEGATE_TEST_COMMAND = await buildCommand();
   await runFiles(remaining.filter((step) => step !== CHECKS));
 
   const failed = readResults(resultsFile).filter((result) => !result.hasPassed);
