@@ -131,6 +131,18 @@ inEveryStore("extend", ({ run, pass }) => {
     assert.equal(await extend(ESTIMATE), false);
   });
 
+  test("an extended reservation can still be settled after its hold has ended", async () => {
+    const parts = [partOf(tokens, 40)];
+    await run({ kind: "take", parts, record: { ...record, holds: true }, receiptUs: TTL_US });
+    assert.equal(await extend(parts), true);
+    await pass(60_000);
+
+    const outcome = await run({ kind: "settle", parts: [{ ...parts[0]!, used: 70 }], id: "r" });
+
+    assert.equal(outcome.done, true);
+    assert.deepEqual(remainingOf(outcome), [100 - 70]);
+  });
+
   test("it fails if the permit is lost", async () => {
     await reserve(ESTIMATE);
     await pass(10_000);

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { calendarWindow, manualClock, type Warning } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { type TestContext, test, vi } from "vitest";
-import { amountsOf } from "../../src/backlog/amounts.ts";
+import { amountIn, amountsOf } from "../../src/backlog/amounts.ts";
 import { Backlog } from "../../src/backlog/backlog.ts";
 import { Reporter } from "../../src/backlog/reporter.ts";
 import type { ClientOptions } from "../../src/index.ts";
@@ -124,6 +124,21 @@ test.for([
 
   assert.equal(await reporter.send(), true);
   assert.equal(post.mock.calls.length - 1, expectedPosts);
+});
+
+test("the costs of one key in one second add up in each unit", () => {
+  const backlog = new Backlog(manualClock());
+  for (const cost of [{ tokens: 5, images: 1 }, { tokens: 7 }, 2]) {
+    backlog.add({ request: API, amounts: amountsOf({ cost }) });
+  }
+
+  const totals = backlog.nextReport()!.sums.map(({ amounts }) => ({
+    calls: amountIn(amounts),
+    tokens: amountIn(amounts, "tokens"),
+    images: amountIn(amounts, "images"),
+  }));
+
+  assert.deepEqual(totals, [{ calls: 1 + 1 + 2, tokens: 5 + 7 + 2, images: 1 + 2 }]);
 });
 
 test("a full backlog merges its sums within their months, and loses no unit", () => {

@@ -54,6 +54,21 @@ for (const [name, { limits, inForce, hides = false }] of Object.entries(DEPLOYME
   });
 }
 
+test.for([
+  { deployed: "1s", hides: false },
+  { deployed: "2s", hides: false },
+  { deployed: "3s", hides: true },
+] as const)("an edit of an option from 1s to 2s meets a deployment: %j", ({ deployed, hides }) => {
+  const limits = [bucket(10)];
+  const edit = editsBetween({ limits, timeout: "1s" }, { limits, timeout: "2s" });
+
+  assert.deepEqual(applyEdits({ limits, timeout: deployed }, edit), {
+    definition: { limits, timeout: "2s" },
+    missing: [],
+    hides,
+  });
+});
+
 test("the edits between two policies turn one into the other", async () => {
   const candidates = [
     bucket(1),

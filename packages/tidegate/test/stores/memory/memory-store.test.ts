@@ -78,6 +78,17 @@ test("never drops a key that is being limited", () => {
   assert.ok(store.size <= 100);
 });
 
+test("keeps a denied key that has units left, although all other keys have used more", () => {
+  const { store, counters } = createBounded(10, createManualClock());
+  store.check({ policy: bucket, key: "ada", cost: 5 });
+  store.check({ policy: bucket, key: "ada", cost: 6 });
+
+  checkKeys(store, { policy: bucket, prefix: "k", count: 50, cost: 9 });
+
+  assert.ok(counters.evicted > 0);
+  assert.equal(store.peek({ policy: bucket, key: "ada", cost: 0 }).remaining, 5);
+});
+
 test("drops the key with the least usage, so a flood of new keys evicts itself", () => {
   const { store } = createBounded(1_000, createManualClock());
   checkKeys(store, { policy: bucket, prefix: "heavy", count: 500, cost: 9 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
 import { test } from "vitest";
+import { findBacklog } from "../../../../src/calls/owed/saved-backlog.ts";
 import { ada, monthly, startNode } from "../outage-node.ts";
 
 const hourly = [fixedWindow({ limit: 100, window: "1h" })];
@@ -54,6 +55,20 @@ test("the requests of one key take no more room than one, even with refunds and 
 
   assert.equal(store.calls.filter((call) => call === "take").length, 1);
   assert.deepEqual(await used(), [8_000]);
+});
+
+test("a debt is as old as its first unit, although later ones have joined it", async () => {
+  const { limiter, clock, goDown } = await startNode();
+  // The checks that open the circuit are denied, so they owe nothing.
+  limiter.setPolicy("strict", { limits: hourly, onStoreFailure: "deny" });
+  await goDown("strict");
+  const firstServedAt = clock.now();
+  await limiter.check(ada);
+
+  clock.advanceMs(60_000);
+  await limiter.check(ada);
+
+  assert.equal(findBacklog(limiter)!.owedSince(), firstServedAt);
 });
 
 test("expired units make room for new ones, and are no loss", async () => {

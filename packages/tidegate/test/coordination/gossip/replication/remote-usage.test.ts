@@ -65,6 +65,21 @@ test("the increase since the last message is counted, and a decrease is refunded
   assert.equal(remaining(), 100 - 30 - 10 + 25, "no change");
 });
 
+test("the refunds of two peers in one message both count", () => {
+  const { usage, charge, peerRegister, remaining } = createUsage([bucket]);
+  const registers = [peerRegister({ units: 30 }), peerRegister({ units: 30 })];
+  for (const register of registers) charge(register, grownFrom(0));
+
+  usage.countMessage(() => {
+    for (const register of registers) {
+      register.units = 10;
+      usage.add(register, grownFrom(30));
+    }
+  });
+
+  assert.equal(remaining(), 100 - 10 - 10);
+});
+
 /**
  * A peer reports 10 units, while this node is 30 s into its window. So a sliding window counts half of the units of
  * the one before. `agoMs` is the start of the peer's window.
