@@ -17,7 +17,7 @@ const edits = fc.array(
   { maxLength: 200, size: "max" },
 );
 
-test("a log has the spans of a plain list, in a ring that is at least half full", async () => {
+test("a log has the spans of a plain list, in a ring of three or one that is at least half full", async () => {
   const property = fc.property(edits, (steps) => {
     const log = new SpanLog();
     const list: ReturnType<typeof listOf> = [];
@@ -39,10 +39,20 @@ test("a log has the spans of a plain list, in a ring that is at least half full"
         log.units,
         list.reduce((sum, span) => sum + span.units, 0),
       );
-      assert.ok(log.numbers.length <= 2 * 4 * list.length);
+      assert.ok(log.capacity <= Math.max(2 * list.length, 3));
     }
   });
   await fc.assert(property, { numRuns: sized(200, 30) });
+});
+
+test("a ring grows only four times until it holds the 21 spans of a busy key", () => {
+  const log = new SpanLog();
+  const capacities = new Set<number>();
+  for (let time = 0; time < 21; time += 1) {
+    log.insert(log.size, { first: time, last: time, units: 1, steps: 1 });
+    capacities.add(log.capacity);
+  }
+  assert.deepEqual([...capacities], [3, 6, 11, 16, 21]);
 });
 
 test("a view that loses its oldest spans, and a copy that changes, leave the log as it is", () => {

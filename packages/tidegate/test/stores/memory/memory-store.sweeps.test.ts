@@ -1,7 +1,7 @@
 // The memory store has no timer. Each call sweeps a few expired keys away instead.
 
 import assert from "node:assert/strict";
-import { fixedWindow, slidingLog } from "tidegate";
+import { fixedWindow, slidingLog, slidingWindow } from "tidegate";
 import { test } from "vitest";
 import { checkKeys, createBounded, hourlyLog } from "./bounded-store.ts";
 
@@ -26,6 +26,26 @@ test("expired keys of both policies of a list are swept", async () => {
   clock.advanceMs(1_000);
   for (let index = 0; index < 2_500; index += 1) await checkBoth(`new${index}`);
   assert.equal(store.size, 2 * 2_500, "the old ones of both are gone");
+});
+
+test("a key of a sliding window is swept one window after its last request, and not before", async () => {
+  const limits = [slidingWindow({ limit: 100, window: "1s" })];
+  const { limiter, clock, store } = createBounded({ api: { limits } }, ROOMY);
+  // Each request of a new key sweeps some slots. This one costs too much to be stored.
+  const sweep = () => limiter.check({ policy: "api", key: "new", cost: 101 });
+
+  await limiter.check({ policy: "api", key: "two spans" });
+  clock.advanceMs(500);
+  await limiter.check({ policy: "api", key: "two spans" });
+  await limiter.check({ policy: "api", key: "one span" });
+
+  clock.advanceMs(999);
+  await sweep();
+  assert.equal(store.size, 2);
+
+  clock.advanceMs(1);
+  await sweep();
+  assert.equal(store.size, 0);
 });
 
 test("keys are swept after their limits get another window", async () => {
