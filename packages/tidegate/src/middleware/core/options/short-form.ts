@@ -10,6 +10,7 @@ import {
   requireFunction,
   validateName,
   validateOptions,
+  validateWord,
 } from "../../../options/options.ts";
 import { invalid, withoutPolicyPath } from "../../../options/problem.ts";
 import { sha256 } from "../../../platform/sha256.ts";
@@ -34,7 +35,14 @@ export interface RequestLimit {
    * Default: a name such as "100-per-1m", for the headers.
    */
   readonly name?: string;
-  /** How long a request waits for a shared `store` that is silent, "1ms" to "1s". Default: as in a policy, "250ms". */
+  /**
+   * How processes share the counts in a `store`. The default, "central", is exact, and asks the store about each
+   * request. Under "hybrid", a process decides most requests in memory, and reports them later. A caller can then get
+   * half more than the limit in one window, and a quarter more in the long run. It may be denied once less than a
+   * quarter is left.
+   */
+  readonly coordination?: "central" | "hybrid" | undefined;
+  /** How long a request waits for a silent `store`, "1ms" to "1s". Default: "250ms", or "500ms" under "hybrid". */
   readonly timeout?: string | number | undefined;
   /** The decision if a shared `store` does not answer in time. Default "local": each process counts alone. */
   readonly onStoreFailure?: OnStoreFailure | undefined;
@@ -60,7 +68,16 @@ export interface OwnLimiter<Request> {
 
 type AnyShortForm = RequestLimit & { readonly limits?: unknown; readonly onWarning?: Warn };
 
-const LIMIT_OPTIONS = ["limit", "window", "store", "name", "timeout", "onStoreFailure", "maxBytes"];
+const LIMIT_OPTIONS = [
+  "limit",
+  "window",
+  "store",
+  "name",
+  "coordination",
+  "timeout",
+  "onStoreFailure",
+  "maxBytes",
+];
 const LONG_FORM_OPTIONS = ["limiter", "policy", "plan"];
 
 /**
@@ -73,7 +90,7 @@ export function toLongForm<Options extends AnyShortForm>(
   extraOptions: readonly string[],
 ): Omit<Options, keyof RequestLimit> & { limiter: Limiter; policy: string } {
   validateShortForm(options, extraOptions);
-  const { limit, window, store, name, timeout, onStoreFailure, maxBytes, ...middlewareOptions } =
+  const { limit, window, store, name, coordination, timeout, onStoreFailure, maxBytes, ...rest } =
     options;
 
   const limits = [slidingWindow({ limit, window })];
@@ -84,12 +101,12 @@ export function toLongForm<Options extends AnyShortForm>(
   // The short form has no option `telemetry`, so the limiter's warnings, as about a failed store, go to `onWarning`.
   const { onWarning } = options;
   const telemetry = onWarning && { onWarning };
-  const policies = { [policy]: { limits, timeout, onStoreFailure } as PolicyOptions };
+  const policies = { [policy]: { limits, coordination, timeout, onStoreFailure } as PolicyOptions };
   const limiter = withoutPolicyPath(() =>
     createLimiter<string>({ singleton, store, maxBytes, telemetry, policies }),
   );
 
-  return { ...middlewareOptions, limiter, policy };
+  return { ...rest, limiter, policy };
 }
 
 /**
@@ -149,4 +166,19 @@ function validateShortForm(options: AnyShortForm, extraOptions: readonly string[
     const reason = "a store needs it to keep the counts of different limits apart";
     throw optionError("name", 'a name such as "login"', options.name, reason);
   }
+
+  if (options.coordination !== undefined) validateCoordination(options);
+}
+
+/** The limiter would reject a missing store too, but its remedies need options that the short form lacks. */
+function validateCoordination({ coordination, store }: RequestLimit): void {
+  validateWord("coordination", coordination, ["central", "hybrid"]);
+  if (store !== undefined && unwrapStore(store).isShared) return;
+
+  throw invalid({
+    path: ["coordination"],
+    wrong: `"${coordination}" needs a store that processes share`,
+    got: store === undefined ? "no store" : "a memory store",
+    remedy: "pass a store such as redisStore(), or leave coordination out to count in memory",
+  });
 }

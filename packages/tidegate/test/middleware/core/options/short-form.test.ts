@@ -16,12 +16,16 @@ import * as forExpress from "tidegate/express";
 import * as forFastify from "tidegate/fastify";
 import * as forFetch from "tidegate/fetch";
 import * as forHono from "tidegate/hono";
+import { wrapStore } from "tidegate/internal";
 import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
 import { redisStore } from "tidegate/redis";
 import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { asDevServer } from "tidegate-test-support/dev-server";
-import { describe, it, type TestContext } from "vitest";
+import { describe, it, type TestContext, vi } from "vitest";
+import { COUNT_NODES_MS } from "../../../coordination/hybrid/hybrid-nodes.ts";
+import { createFaultyStore } from "../../../support/faulty-store.ts";
+import { createManualClock } from "../../../support/manual-clock.ts";
 import { listen } from "../../adapter.ts";
 import { get } from "../../contract-setup.ts";
 
@@ -138,6 +142,11 @@ const WRONG_OPTIONS: [options: object, field: string, message: RegExp][] = [
   [{ timeout: "5s" }, "timeout", /^timeout must be .* at most 1s/],
   [{ onStoreFailure: "block" }, "onStoreFailure", /^onStoreFailure must be .*deny/],
   [{ maxBytes: -1 }, "maxBytes", /^maxBytes must be/],
+  [{ coordination: "gossip" }, "coordination", /^coordination must be central or hybrid/],
+  [{ coordination: null }, "coordination", /got null/],
+  [{ coordination: "hybrid" }, "coordination", /got no store.*leave coordination out/],
+  [{ coordination: "central", store: undefined, name: "api" }, "coordination", /got no store/],
+  [{ coordination: "hybrid", store: memoryStore(), name: "api" }, "coordination", /a memory store/],
 ];
 
 for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
@@ -210,6 +219,29 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
       }
     });
 
+    it("asks a shared store about each request, unless the coordination is hybrid", async (t) => {
+      vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date", "performance"] });
+
+      for (const { coordination, expectedChecks } of [
+        { coordination: undefined, expectedChecks: 3 },
+        { coordination: "central", expectedChecks: 3 },
+        { coordination: "hybrid", expectedChecks: 1 },
+      ] as const) {
+        const store = createFaultyStore(createManualClock());
+        const options = { store: wrapStore(store), name: "api", coordination };
+        const send = await start(t, { limit: 100, window: "1m", ...options });
+
+        // A new process gives no credit until it has counted the others.
+        await send();
+        await vi.advanceTimersByTimeAsync(COUNT_NODES_MS);
+        await send();
+        const { headers } = await send();
+
+        assert.equal(store.calls.filter((call) => call === "check").length, expectedChecks);
+        assert.equal(headers.get("ratelimit-policy"), '"api";q=100;w=60');
+      }
+    });
+
     /** The second limit counts under another key, so the request's last decision does not have that of the first. */
     async function startWithTwoLimits(t: TestContext, login: Options, handle: Handle) {
       const site = { limit: 100, window: "1h", key: () => "everybody" };
@@ -272,12 +304,13 @@ it("limitRequests sends the warnings of its store to onWarning", async () => {
 });
 
 it("limitRequests passes its timeout on to its policy", async () => {
-  for (const { timeout, expectedMs } of [
-    { timeout: undefined, expectedMs: 250 },
+  for (const { expectedMs, ...given } of [
+    { expectedMs: 250 },
+    { coordination: "hybrid", expectedMs: 500 },
     { timeout: "20ms", expectedMs: 20 },
-  ]) {
+  ] as const) {
     const store = redisStore({ url: UNREACHABLE_URL });
-    const options = { limit: 1, window: "1h", store, name: "api", timeout, onWarning() {} };
+    const options = { limit: 1, window: "1h", store, name: "api", onWarning() {}, ...given };
 
     const { limiter, policy } = forExpress.limitRequests(options);
 
