@@ -31,15 +31,25 @@ export class AddressRanges<Entry> {
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
     if (this.#ipv4Root === undefined && this.#ipv6Root === undefined) return undefined;
     const range = parseRange(key);
-    if (range === undefined) return undefined;
+    return range && this.#findRange(range.address, range.length, accepts);
+  }
 
+  /** Like find(), for a single address. An IPv6 address matches only IPv6 ranges, whatever it contains. */
+  findAddress(address: IpAddress): Entry | undefined {
+    return this.#findRange(address, GROUP_BITS * address.length);
+  }
+
+  #findRange(address: IpAddress, length: number, accepts?: (entry: Entry) => boolean) {
     // Descend as long as the node contains the key. Each step leads to a smaller range, so the last match wins.
     let found: Entry | undefined;
-    let node = isIpv4(range.address) ? this.#ipv4Root : this.#ipv6Root;
-    while (node !== undefined && sharedBits(node, range) === node.length) {
+    let node = isIpv4(address) ? this.#ipv4Root : this.#ipv6Root;
+    while (
+      node !== undefined &&
+      node.length <= Math.min(length, sharedBits(node.address, address))
+    ) {
       const { entry } = node;
       if (entry !== undefined && (accepts === undefined || accepts(entry))) found = entry;
-      node = node.children[bitOf(range.address, node.length)];
+      node = node.children[bitOf(address, node.length)];
     }
     return found;
   }
@@ -67,7 +77,8 @@ function setEntry<Entry>(
 
 /** Returns `node` if it contains the range. Otherwise returns a new node above it that contains both. */
 function widenToContain<Entry>(node: Node<Entry> | undefined, range: Range): Node<Entry> {
-  const length = sharedBits(node ?? range, range);
+  const other = node ?? range;
+  const length = Math.min(sharedBits(other.address, range.address), other.length, range.length);
   if (node?.length === length) return node;
 
   const { address } = range;
@@ -88,13 +99,13 @@ function bitOf(address: IpAddress, index: number): 0 | 1 {
   return (group >> bitsToTheRight) & 1 ? 1 : 0;
 }
 
-/** Returns the number of leading bits that two ranges share. They must be both IPv4 or both IPv6. */
-function sharedBits(a: Range, b: Range): number {
-  const lastGroup = a.address.length - 1;
+/** Returns the number of leading bits that two addresses share. They must be both IPv4 or both IPv6. */
+function sharedBits(a: IpAddress, b: IpAddress): number {
+  const lastGroup = a.length - 1;
   let group = 0;
-  while (group < lastGroup && a.address[group] === b.address[group]) group += 1;
+  while (group < lastGroup && a[group] === b[group]) group += 1;
 
   // XOR leaves a 1 where the groups differ. clz32() counts the zeros before it in 32 bits, but a group has only 16.
-  const bitsInGroup = Math.clz32(a.address[group]! ^ b.address[group]!) - (32 - GROUP_BITS);
-  return Math.min(GROUP_BITS * group + bitsInGroup, a.length, b.length);
+  const bitsInGroup = Math.clz32(a[group]! ^ b[group]!) - (32 - GROUP_BITS);
+  return GROUP_BITS * group + bitsInGroup;
 }
