@@ -13,6 +13,7 @@ it("reads the arguments of writeHead(), and keeps the application's own RateLimi
     res.writeHead(200, "OK", { "Cache-Control": "max-age=9" }).end(),
   );
   app.get("/list", (_req, res) => res.writeHead(200, ["Cache-Control", "max-age=9"]).end());
+  app.get("/cdn", (_req, res) => res.writeHead(200, { "CDN-Cache-Control": "max-age=9" }).end());
   app.get("/own", (_req, res) => res.set({ "Cache-Control": "max-age=9", RateLimit: "own" }).end());
   const server = await listen(app);
   t.onTestFinished(server.close);
@@ -20,10 +21,11 @@ it("reads the arguments of writeHead(), and keeps the application's own RateLimi
   for (const [path, expected] of Object.entries({
     "/object": null,
     "/list": null,
+    "/cdn": null,
     "/own": "own",
   })) {
     const { headers } = await get(server, {}, path);
     assert.equal(headers.get("ratelimit"), expected, path);
-    assert.equal(headers.get("cache-control"), "max-age=9");
+    assert.equal(headers.get("cache-control") ?? headers.get("cdn-cache-control"), "max-age=9");
   }
 });

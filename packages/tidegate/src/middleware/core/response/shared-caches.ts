@@ -3,14 +3,12 @@
 // private instead would switch the application's caching off.
 
 /** The fields by which a response lets a shared cache store it (RFC 9111 and RFC 9213). */
-const CACHE_FIELDS = ["cache-control", "cdn-cache-control"];
+export const CACHE_CONTROL = "cache-control";
+export const CDN_CACHE_CONTROL = "cdn-cache-control";
 
 /** @param read returns a header field of the response by its name in lower case. */
 export function isForSharedCaches(read: (name: string) => unknown): boolean {
-  return CACHE_FIELDS.some((name) => {
-    const value = read(name);
-    return value !== undefined && value !== null && allowsReuse(String(value).toLowerCase());
-  });
+  return allowsReuse(read(CACHE_CONTROL)) || allowsReuse(read(CDN_CACHE_CONTROL));
 }
 
 /** Whether a header field shows a caller's limits or counts. */
@@ -19,7 +17,10 @@ export function isQuotaField(name: string): boolean {
 }
 
 /** With `max-age=0`, a cache asks the application each time, and so gets the headers of the current caller. */
-function allowsReuse(directives: string): boolean {
+function allowsReuse(value: unknown): boolean {
+  if (value === undefined || value === null) return false;
+
+  const directives = String(value).toLowerCase();
   if (/private|no-store|no-cache/.test(directives)) return false;
 
   const hasLifetime = /max-?age=/.test(directives);
