@@ -41,7 +41,7 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
 testMiddleware({
   ...EXPRESS,
   name: "Express with tidegate-client",
-  rejectsGrants: true,
+  usesService: true,
   async serve(options) {
     const guards = [];
     for (const guard of options.guards) {

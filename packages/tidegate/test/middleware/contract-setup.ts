@@ -108,8 +108,8 @@ export interface MiddlewareAdapter {
   readonly hidesAddress?: boolean;
   /** Whether an error leaves the middleware without a response on which it could set headers. */
   readonly losesHeadersOfErrors?: boolean;
-  /** Whether its limiter is a client of the service, which keeps its own grants. */
-  readonly rejectsGrants?: boolean;
+  /** Whether its limiter is a client of the service, which keeps its own grants and policies. */
+  readonly usesService?: boolean;
   /** Content-Type of a denial. Default: application/problem+json. */
   readonly problemType?: string;
   serve(options: Required<ServerOptions>): Promise<Omit<RunningServer, "handled">>;

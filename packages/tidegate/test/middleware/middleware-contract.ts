@@ -4,6 +4,7 @@
 import { afterAll, describe } from "vitest";
 import { describeAddresses } from "./contract-addresses.ts";
 import { describeAnswers } from "./contract-answers.ts";
+import { describeChanges } from "./contract-changes.ts";
 import { describeFaults } from "./contract-faults.ts";
 import { describeGrants } from "./contract-grants.ts";
 import { describeKeys } from "./contract-keys.ts";
@@ -43,7 +44,10 @@ export function testMiddleware(adapter: MiddlewareAdapter): void {
     describeAddresses(serve, adapter);
     describeKeys(serve);
     describeLists(serve);
-    if (!adapter.rejectsGrants) describeGrants(serve);
+    if (!adapter.usesService) {
+      describeGrants(serve);
+      describeChanges(serve);
+    }
     describeQueues(serve);
     describePermits(serve);
     describeRefunds(serve);
