@@ -1,5 +1,5 @@
 // A shortcut for the usual request under a sliding window: it costs one unit, its key is in use and has room, and the
-// key's size in memory stays the same. The result equals that of decideSlidingWindow(), which decides all other requests.
+// key's size in memory stays the same. The result equals that of decideSlidingWindow(), which decides all others.
 //
 // The shortcut works on bare numbers, and allocates nothing. It makes a check of a busy key almost twice as fast.
 
@@ -13,7 +13,7 @@ export const UNUSUAL = 0;
 
 /**
  * Takes one unit from the key whose state begins at `numbers[at]`.
- * @returns the units that remain, which are at least 1, or else UNUSUAL.
+ * @returns the units that remain, or else UNUSUAL. The last unit is never usual: its decision names the next one.
  */
 export function takeUsualUnit(
   limit: SlidingWindowLimit,
@@ -22,21 +22,14 @@ export function takeUsualUnit(
   log: SpanLog | undefined,
   now: number,
 ): number {
-  if (!isInUse(limit, numbers, at, now) || !Number.isInteger(now)) return UNUSUAL;
+  // The general code also handles a clock that was stepped back, or that returns fractions of a microsecond.
+  const idleUs = now - numbers[at + SUMMARY_LAST]!;
+  const isInUse = idleUs >= 0 && idleUs < limit.windowUs && numbers[at + SUMMARY_UNITS]! > 0;
+  if (!isInUse || !Number.isInteger(now)) return UNUSUAL;
+
   return log === undefined
     ? takeWithoutLog(limit, numbers, at, now)
     : takeWithLog(limit, numbers, at, log, now);
-}
-
-/** Whether a key has taken units within the last window. Its state need not be advanced, and its log is not read. */
-export function isInUse(
-  { windowUs }: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): boolean {
-  const idleUs = now - numbers[at + SUMMARY_LAST]!;
-  return idleUs >= 0 && idleUs < windowUs && numbers[at + SUMMARY_UNITS]! > 0;
 }
 
 /** The numbers are the key's only span. The request must join it, because a second span would need a log. */
@@ -66,7 +59,7 @@ function takeWithLog(
   log: SpanLog,
   now: number,
 ): number {
-  if (limit - log.units - 1 < 1) return UNUSUAL;
+  if (log.units + 1 >= limit) return UNUSUAL;
 
   const ring = log.numbers;
   const newest = log.offsetOf(log.size - 1);
@@ -94,6 +87,7 @@ function takeWithLog(
     log.pushUnit(now);
   }
 
+  // As in summarize(): the numbers leave out the units of the oldest span that have expired.
   const oldest = log.start;
   const steps = ring[oldest + STEPS]!;
   const expiredSteps = stepsUpTo(ring[oldest + FIRST]!, ring[oldest + LAST]!, steps, expired);

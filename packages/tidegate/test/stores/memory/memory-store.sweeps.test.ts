@@ -3,6 +3,9 @@
 import assert from "node:assert/strict";
 import { fixedWindow, slidingLog, slidingWindow } from "tidegate";
 import { test } from "vitest";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import { InMemory } from "../../../src/stores/memory/memory-store.ts";
+import { createServerClock } from "../../support/manual-clock.ts";
 import { checkKeys, createBounded, hourlyLog } from "./bounded-store.ts";
 
 /** So much room that nothing is evicted. */
@@ -46,6 +49,34 @@ test("a key of a sliding window is swept one window after its last request, and 
   clock.advanceMs(1);
   await sweep();
   assert.equal(store.size, 0);
+});
+
+test("a blocked key of a sliding window is swept only after its block", async () => {
+  const limits = [slidingWindow({ limit: 100, window: "1s" })];
+  const { limiter, clock, store } = createBounded({ api: { limits } }, ROOMY);
+  await limiter.block({ policy: "api", key: "blocked" }, "1h");
+
+  clock.advanceMs(3_599_000);
+  await checkKeys(limiter, { prefix: "early", count: 1 });
+  assert.equal(store.size, 2);
+
+  clock.advanceMs(1_000);
+  await checkKeys(limiter, { prefix: "late", count: 1 });
+  assert.equal(store.size, 1);
+});
+
+test("a key of a sliding window is swept one window after an unreported step back of the clock", () => {
+  const clock = createServerClock();
+  const store = new InMemory({ clock });
+  const policy = createPolicy("api", { limits: [slidingWindow({ limit: 100, window: "1s" })] });
+  store.check({ policy, key: "before", cost: 1 });
+
+  clock.setUs(clock.now() - 3_600_000_000);
+  store.check({ policy, key: "at the step", cost: 1 });
+  clock.advanceMs(1_000);
+  store.check({ policy, key: "after", cost: 1 });
+
+  assert.equal(store.size, 1);
 });
 
 test("keys are swept after their limits get another window", async () => {
