@@ -23,7 +23,7 @@ export interface ResolvedPolicy {
   checkNow(key: string, cost: number): Decision | undefined;
 }
 
-/** Returns undefined for a client of the service, and for a wrapper of the application, whose methods must be called. */
+/** Returns undefined for a client of the service, and for an application's wrapper, whose methods must be called. */
 export function createResolver(limiter: Limiter, policy: string): PolicyResolver | undefined {
   if (!Object.hasOwn(limiter, CREATE_RESOLVER)) return undefined;
   return Reflect.get(limiter, CREATE_RESOLVER)(policy);

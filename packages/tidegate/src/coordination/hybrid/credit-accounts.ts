@@ -19,6 +19,11 @@ import { Payments } from "./payments.ts";
 const ACCOUNT_BYTES = 700;
 /** Each key of a request may add one account, so a sweep that visits two keeps ahead. */
 const SWEEP_STEPS_PER_KEY = 2;
+/**
+ * A sweep spares an account for this long after its last update, while half of the memory is free. Under a large
+ * limit, time forgives a debt before the key's next request, and a new account for each took a third of a check.
+ */
+const SPARE_US = 1_000_000;
 
 export interface CreditOptions extends StoreContext {
   readonly store: GuardedStore;
@@ -138,8 +143,10 @@ export class CreditAccounts {
   }
 
   #sweepAccount(name: string, account: CreditAccount, now: number): void {
-    account.forgive(now);
+    const isRecent = now - account.updatedAt < SPARE_US;
+    if (isRecent && 2 * this.#bytes < this.#options.maxBytes) return;
 
+    account.forgive(now);
     if (account.isSettled) {
       if (this.#isFull || !account.hasUsefulAnswer(now)) this.#remove(name, account);
     } else if (this.#isFull && account.terms.isLong) {
