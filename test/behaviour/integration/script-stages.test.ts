@@ -13,7 +13,7 @@ import { sized } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
 import { test } from "vitest";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { patch, readStored, withVisibleExpiries } from "./patched-script.ts";
 
 const LIMITS = [
   tokenBucket({ capacity: 20, refill: "10/s" }),
@@ -66,17 +66,6 @@ function sendCall(
   return Promise.resolve(reserved).catch(({ code }) => code);
 }
 
-function patch(script: string, original: string, replacement: string): string {
-  assert.ok(script.includes(original), `the script has ${original}`);
-  return script.replaceAll(original, replacement);
-}
-
-/** The manual clock replaces the real expiries. So this copies each to the key "NAME:ends", where it can be read. */
-function withVisibleExpiries(script: string): string {
-  const expire = "call('PEXPIREAT', key, lastExpiryText)";
-  return patch(script, expire, `call('SET', key .. ':ends', lastExpiryText) ${expire}`);
-}
-
 /** Empties the first stage's loop over the keys, and sets `nextKey`, at which the second goes on, to the first key. */
 function withoutFirstStage(script: string): string {
   return patch(script, "for position = 1, #values do", "nextKey = 1 for position = 1, 0 do");
@@ -92,9 +81,7 @@ function openObserved(
   const store = openManualRedis(server, clock, prefix, script);
   return async (policy: Policy, key: string, step: Step) => {
     const answer = await sendCall(store, policy, key, step);
-    const name = createKeyNames(prefix, undefined)(policy.name, key);
-    const [value, expiry] = await server.client.mgetBuffer(name, `${name}:ends`);
-    return { answer, value, expiry };
+    return { answer, stored: await readStored(server, prefix, policy, key) };
   };
 }
 
