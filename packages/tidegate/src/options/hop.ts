@@ -33,7 +33,7 @@ export function findRangeOf<Entry>(
   return ip === undefined ? ranges.find(host) : ranges.findAddress(ip);
 }
 
-/** Returns the entries of X-Forwarded-For. It takes a third of the time of split(), which leaves JavaScript. */
+/** Returns the entries of X-Forwarded-For. It takes at most half the time of split(). */
 export function splitHops(forwardedFor: string): string[] {
   let end = forwardedFor.indexOf(",");
   if (end === -1) return [forwardedFor];
