@@ -1,7 +1,7 @@
 // A shortcut for the usual request under a sliding window: it costs one unit, its key is in use and has room, and the
 // key's size in memory stays the same. The result equals that of decideSlidingWindow(), which decides all others.
 //
-// The shortcut works on bare numbers, and allocates nothing. It makes a check of a busy key almost twice as fast.
+// The shortcut works on bare numbers, and allocates nothing. It makes a check of a busy key 1.7 times as fast.
 
 import type { SlidingWindowLimit } from "./arithmetic.ts";
 import { SUMMARY_FIRST, SUMMARY_LAST, SUMMARY_UNITS } from "./key-spans.ts";
