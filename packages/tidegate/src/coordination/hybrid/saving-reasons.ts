@@ -27,6 +27,8 @@ export interface Sample {
   withoutAccount: number;
 }
 
+const NEEDS_POLICY = "It is an option of a policy, which limitRequests() does not take.";
+
 /** From 0 to 1. If 100 requests have cost the store 40 updates, the saving is 0.6. */
 export function savingOf({ storeUpdates, requests }: Sample): number {
   return Math.max(1 - storeUpdates / requests, 0);
@@ -47,7 +49,9 @@ export function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms):
 
   // Under a long limit, such as a daily one, even `minCredit` must be earned by uptime. Here a node would earn less
   // than one unit in a window, so that setting is no remedy.
-  const remedy = isLong ? "" : ` Set minCredit to ${USEFUL_CREDIT} if each node may add that many.`;
+  const remedy = isLong
+    ? ""
+    : ` Set minCredit to ${USEFUL_CREDIT} if each node may add that many. ${NEEDS_POLICY}`;
   if (policy.minCredit === 0 && limits.some(isExactWindow))
     return `nothing under a sliding window of up to 20, which is counted exactly.${remedy}`;
 
@@ -85,7 +89,7 @@ function findLikelyCause(sample: Sample, { isLong, maxCredit, warmUpUs }: Credit
 
   return (
     `A key has a credit of ${maxCredit} on each node. Raise minCredit to the cost of ${USEFUL_CREDIT} requests, or ` +
-    "of all that a key sends in one round trip, if each node may add that much."
+    `of all that a key sends in one round trip, if each node may add that much. ${NEEDS_POLICY}`
   );
 }
 
