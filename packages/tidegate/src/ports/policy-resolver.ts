@@ -10,7 +10,8 @@ export const CREATE_RESOLVER = sharedSymbol("createPolicyResolver");
 export interface PolicyResolver {
   /**
    * Returns the policy as it is now. Undefined if a plain check under the policy's own limits may not be enough for the
-   * key: it has an override or a grant, the policy has units, permits or a queue, or the policy does not exist.
+   * key: it has an override or a grant, the policy has units, permits or a queue, or the policy does not exist. Also
+   * undefined while a spy or a proxy replaces the limiter's methods, which must then be called.
    */
   resolve(key: string): ResolvedPolicy | undefined;
 }
@@ -26,5 +27,5 @@ export interface ResolvedPolicy {
 /** Returns undefined for a client of the service, and for an application's wrapper, whose methods must be called. */
 export function createResolver(limiter: Limiter, policy: string): PolicyResolver | undefined {
   if (!Object.hasOwn(limiter, CREATE_RESOLVER)) return undefined;
-  return Reflect.get(limiter, CREATE_RESOLVER)(policy);
+  return Reflect.get(limiter, CREATE_RESOLVER)(policy, limiter);
 }

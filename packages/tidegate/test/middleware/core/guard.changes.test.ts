@@ -161,3 +161,28 @@ it("calls the checkNow() of an application's wrapper", async () => {
     assert.equal(checkNow.mock.calls.length, 1);
   }
 });
+
+it.for(["a spy", "a proxy"])("a middleware calls the checkNow() of %s", async (kind) => {
+  const checked: unknown[] = [];
+  const record =
+    (checkNow: Limiter["checkNow"]): Limiter["checkNow"] =>
+    (request) => {
+      checked.push(request);
+      return checkNow(request);
+    };
+  const get = (target: Limiter, name: keyof Limiter) =>
+    name === "checkNow" ? record(target.checkNow) : target[name];
+  const { limiter, send } = createSide((real) =>
+    kind === "a proxy" ? new Proxy(real, { get }) : real,
+  );
+
+  if (kind === "a spy") {
+    await send("before", 1);
+    const { checkNow } = limiter;
+    vi.spyOn(limiter, "checkNow").mockImplementation(record(checkNow));
+  }
+  await send("ada", 1);
+
+  assert.equal(checked.length, 1);
+  assert.partialDeepStrictEqual(checked, [{ key: "ada" }]);
+});
