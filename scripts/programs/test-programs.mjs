@@ -100,7 +100,7 @@ const JAVA = [
 const FOR_EVERY_CHANGE = {
   debian: ["redis-server", "chromium-headless-shell", "nginx", "pgbouncer", "faketime"],
   conda: [POSTGRES, SELENE, NEWEST_REDIS],
-  python: [ENVOY, PYTHON_HOSTS],
+  python: [ENVOY, PYTHON_HOSTS, PYTHON_LINTERS],
 };
 
 /** Installs only the programs of the tests that run for every change. It continues after a problem. */

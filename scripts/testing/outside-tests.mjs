@@ -17,6 +17,9 @@ export const ALWAYS = [
   "stores/postgres",
   "dashboard/dashboard",
   "project/lua",
+  // The own tests of these two clients, for everything that the shared cases cannot express.
+  "clients/go",
+  "clients/python",
 ].map((name) => `test/outside/${name}.test.ts`);
 
 /** Returns the fixed set, and the test files among these changed paths. */

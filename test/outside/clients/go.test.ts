@@ -28,7 +28,7 @@ policies:
 const runInClient = (command: string, variables = {}) =>
   runInModule("clients/go", command, variables);
 
-test("docs/start/go.md leads to a 429, without gRPC", () =>
+test("docs/start/go.md leads to a 429, without gRPC", { tags: "release" }, () =>
   followPage("docs/start/go.md", async (terminal, block) => {
     // The page expects a clone of the repository in the folder "tidegate".
     symlinkSync(ROOT, join(terminal.directory, "tidegate"));
@@ -42,33 +42,42 @@ test("docs/start/go.md leads to a 429, without gRPC", () =>
     await terminal.start(block("go run"), "3000");
 
     assert.equal(await terminal.run(block("curl")), block("429\n"));
-  }));
+  }),
+);
 
-test("the recipes print their results, and the admin commands still work", () =>
-  followPage("docs/recipes/go.md", async (terminal, block) => {
-    await terminal.write("tidegate.yaml", block("policies:"));
-    // The page's block has three lines. The token goes to a file, for the admin command below.
-    const [newToken, printToken, serve] = block("tidegate serve")
-      .replaceAll("npx ", "")
-      .split("\n");
-    await terminal.start(`${newToken}; ${printToken} > token\n${serve}`);
+test(
+  "the recipes print their results, and the admin commands still work",
+  { tags: "release" },
+  () =>
+    followPage("docs/recipes/go.md", async (terminal, block) => {
+      await terminal.write("tidegate.yaml", block("policies:"));
+      // The page's block has three lines. The token goes to a file, for the admin command below.
+      const [newToken, printToken, serve] = block("tidegate serve")
+        .replaceAll("npx ", "")
+        .split("\n");
+      await terminal.start(`${newToken}; ${printToken} > token\n${serve}`);
 
-    for (const { program, output } of [
-      { program: "func logIn", output: "429 429" },
-      { program: "spend :=", output: "pro 801" },
-      { program: "func callCRM", output: "1m0s" },
-    ]) {
-      await terminal.write("main.go", block(program));
-      assert.equal(await runInClient(`go run ${terminal.directory}/main.go`), block(output));
-    }
+      for (const { program, output } of [
+        { program: "func logIn", output: "429 429" },
+        { program: "spend :=", output: "pro 801" },
+        { program: "func callCRM", output: "1m0s" },
+      ]) {
+        await terminal.write("main.go", block(program));
+        assert.equal(await runInClient(`go run ${terminal.directory}/main.go`), block(output));
+      }
 
-    // The busiest keys belong to the policies that the recipes have used.
-    assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
-  }));
+      // The busiest keys belong to the policies that the recipes have used.
+      assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
+    }),
+);
 
-// The race detector leaves out the interceptors, because it would compile all of gRPC again.
-for (const target of ["./...", "-race ."]) {
-  test(`the Go client passes go test ${target}`, async (context) => {
+// gRPC takes long to compile, and the race detector compiles everything again. So it leaves out the interceptors.
+for (const { target, tags } of [
+  { target: ". ./internal/...", tags: [] },
+  { target: "./tidegategrpc", tags: ["release"] },
+  { target: "-race .", tags: ["release"] },
+]) {
+  test(`the Go client passes go test ${target}`, { tags }, async (context) => {
     const service = await startTidegate(CONFIGURATION);
     context.onTestFinished(() => service.stop());
 

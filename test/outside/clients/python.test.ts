@@ -45,7 +45,7 @@ async function runTestFile(file: string): Promise<void> {
 describe("the Python client", { concurrent: true }, () => {
   runAtMost(2);
 
-  test("docs/start/python.md leads to a 429", () =>
+  test("docs/start/python.md leads to a 429", { tags: "release" }, () =>
     followPage("docs/start/python.md", async (terminal, block) => {
       // Use only the packages that the page installs, and save the time to compile their modules.
       const isolate = "unset PYTHONPATH; export PIP_COMPILE=0\n";
@@ -60,7 +60,8 @@ describe("the Python client", { concurrent: true }, () => {
       await terminal.start(isolate + block("main:app").replace("--port ", "--port="), "3000");
 
       assert.equal(await terminal.run(block("curl")), block("429\n"));
-    }));
+    }),
+  );
 
   test("has no circle of imports", () => runTestFile("python-imports.py"));
 
@@ -75,19 +76,23 @@ describe("the Python client", { concurrent: true }, () => {
   test("keeps limits apart in a full fallback, and ends its stale counts", () =>
     runTestFile("python-fallback.py"));
 
-  test("sends concurrent calls together", () => runTestFile("python-batches.py"));
+  test("sends concurrent calls together", { tags: "release" }, () =>
+    runTestFile("python-batches.py"),
+  );
 
   test("keeps the order and the permits of jobs that call at once", () =>
     runTestFile("python-send-window.py"));
 
-  test("leaves the features of Flask and Django alone", () => runTestFile("python-frameworks.py"));
+  test("leaves the features of Flask and Django alone", { tags: "release" }, () =>
+    runTestFile("python-frameworks.py"),
+  );
 
   test("counts the right caller, and warns about set-ups that do not", () =>
     runTestFile("python-callers.py"));
 
   test("finds the visitor behind each usual proxy", () => runTestFile("python-visitors.py"));
 
-  test("shares one limit among the workers that gunicorn forks", async (t) => {
+  test("shares one limit among the workers that gunicorn forks", { tags: "release" }, async (t) => {
     const address = `127.0.0.1:${await freePort()}`;
     // Each request ends its worker, so the next one meets a new fork.
     const options = `-m gunicorn --preload --max-requests=1 --no-control-socket -b ${address} flask-app:app`;
