@@ -23,6 +23,6 @@ for (const [file, svg] of drawn) {
   });
 }
 
-test("drawing is deterministic", { tags: "long" }, async () => {
+test("drawing is deterministic", { tags: "release" }, async () => {
   assert.deepEqual(await algorithmPictures(), drawn);
 });

@@ -37,7 +37,7 @@ test("a pause of the process during a call is no outage of the service", async (
 });
 
 test("after a freeze, a check tries the service in place of a probe", {
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const proxy = await startFaultProxy({ target: (await serve(t)).port });
   t.onTestFinished(() => proxy.stop());

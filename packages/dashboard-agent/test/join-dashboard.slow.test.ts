@@ -310,7 +310,7 @@ describe("the last write to the history", IN_TURN_WITH_REDIS, () => {
   });
 
   test("without a dashboard, an application records that Redis has lost its data", {
-    tags: "long",
+    tags: "release",
   }, async (t) => {
     const { warnings, join, admin, redis } = await setUp(t);
     await admin.service.drain();

@@ -1,6 +1,7 @@
 // A reload may read a file that is only half written. Such a "cut" file is often valid YAML that merely lacks settings.
 // So a file that removes a setting applies only once it has settled, or on SIGHUP, and a reload never removes access
 // control or TLS. findRejections() gives the reasons to hold a file back. The last tests cover what a reload reports.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";

@@ -103,7 +103,7 @@ test("a swapped link is a change, as in a ConfigMap", async (context) => {
 });
 
 test("changes survive a kill, and are reported if they hide or no longer fit the file", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   const directory = temporaryFolder("admin");
   const file = join(directory, "tidegate.yaml");

@@ -141,7 +141,9 @@ describe("services with credit", { skip: withoutRedis }, () => {
   afterAll(() => redis.stop());
   beforeEach(() => redis.client.flushall());
 
-  test("three services keep the bound and call Redis rarely, although one is killed", async (context) => {
+  test("three services keep the bound and call Redis rarely, although one is killed", {
+    tags: "release",
+  }, async (context) => {
     const nodes = await Promise.all([1, 2, 3].map(() => start(context, redis)));
     const callsBefore = await countScriptCalls(redis);
     const startMs = performance.now();

@@ -268,7 +268,7 @@ describe("store outage", { skip: withoutRedis }, () => {
   });
 
   test("each master of a Redis Cluster has its own circuit", {
-    tags: "long",
+    tags: "release",
   }, async (context) => {
     const cluster = await startRedisCluster();
     context.onTestFinished(() => cluster.stop());

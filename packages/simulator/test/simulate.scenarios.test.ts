@@ -103,7 +103,7 @@ test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults"
   }
 });
 
-test("redis-killed: each onStoreFailure has a different cost", { tags: "long" }, async () => {
+test("redis-killed: each onStoreFailure has a different cost", { tags: "release" }, async () => {
   // Redis is down for 10 of 40 seconds. Users send 1.5 times their limit, and visitors stay within theirs on one node.
   const { reportOf } = await simulateNamed("redis-killed");
 
@@ -138,7 +138,7 @@ test("failover: the units of the lost half second are allowed again", {
 });
 
 test("notifications: hybrid calls the store rarely, and stays within its overshoot", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   // Busy tenants send 2.4 times their limit, spread over five nodes.
   const { reportOf } = await simulateNamed("notifications");
@@ -175,21 +175,23 @@ describe("gossip-partition: five nodes are split into two sides from 20 s to 40 
     return (await simulation).reportOf(configuration);
   }
 
-  test("before and after the partition, the nodes match the ideal", { tags: "long" }, async () => {
+  test("before and after the partition, the nodes match the ideal", {
+    tags: "release",
+  }, async () => {
     for (const report of [await reportOf("every 0.1 s"), await reportOf("every 0.1 s, share")]) {
       assertNear(overIdeal(report, { fromS: 5, untilS: 20 }), 1, { within: 0.01 });
       assertNear(overIdeal(report, { fromS: 45, untilS: 60 }), 1, { within: 0.01 });
     }
   });
 
-  test("each side allows the whole limit, or only its share", { tags: "long" }, async () => {
+  test("each side allows the whole limit, or only its share", { tags: "release" }, async () => {
     const partition = { fromS: 25, untilS: 40 };
 
     assertNear(overIdeal(await reportOf("every 0.1 s"), partition), 2, { within: 0.1 });
     assertNear(overIdeal(await reportOf("every 0.1 s, share"), partition), 1, { within: 0.1 });
   });
 
-  test("with a longer interval, the partition is found later", { tags: "long" }, async () => {
+  test("with a longer interval, the partition is found later", { tags: "release" }, async () => {
     const report = await reportOf("every 1 s");
 
     assert.ok(overIdeal(report, { fromS: 20, untilS: 25 }) < 1.1);
@@ -207,7 +209,7 @@ describe("gossip-partition: five nodes are split into two sides from 20 s to 40 
     { fast: "every 1 s", slow: "every 5 s", bytesFactor: 2 },
   ]) {
     test(`gossip ${slow} sends less than ${fast}, is less accurate, and allows less`, {
-      tags: "long",
+      tags: "release",
     }, async () => {
       const faster = await reportOf(fast);
       const slower = await reportOf(slow);

@@ -3,6 +3,7 @@
 // A hybrid node decides from "credit": units that it may allow before it tells the store. Credit must not cause denials
 // that `central` would not make. Each case sends the same three seconds of requests for one key to both coordinations,
 // and compares the units that they allow. A `rate` counts the requests a second of all nodes together.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
@@ -132,7 +133,7 @@ const CASES: Case[] = [
 
 for (const [index, { name, nodes, limits, streams, maxUpdatesPerRequest }] of CASES.entries()) {
   test(`hybrid allows 98 % of central: ${name}`, {
-    tags: index >= QUICK_CASES ? "long" : [],
+    tags: index >= QUICK_CASES ? "release" : [],
   }, async () => {
     const { configurations } = await simulate({
       name,

@@ -36,7 +36,7 @@ async function startOwnRedis(context: TestContext): Promise<RedisServer> {
 }
 
 test("histories that differed in the past", {
-  tags: "long",
+  tags: "release",
   skip: withoutRedis,
 }, async (context) => {
   const server = await startOwnRedis(context);

@@ -28,7 +28,7 @@ async function comparableOutcome(store: StoreProtocol, command: Command) {
   return { ...rest, decision: { ...decision, source: undefined } };
 }
 test("memory and Redis give back the same for 300 reservations, more than are tracked one by one", {
-  tags: "long",
+  tags: "release",
   skip: withoutRedis,
 }, async () => {
   const clock = createManualClock();

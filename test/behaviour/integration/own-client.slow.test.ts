@@ -6,7 +6,11 @@ import { withoutRedis } from "tidegate-test-support/redis-server";
 import { describe } from "vitest";
 import { ioredisClients, nodeRedisClients, outageContract } from "./own-client-contract.ts";
 
-describe("an application's client", { tags: "long", skip: withoutRedis, concurrent: true }, () => {
+describe("an application's client", {
+  tags: "release",
+  skip: withoutRedis,
+  concurrent: true,
+}, () => {
   outageContract("ioredis", ioredisClients({ Redis, Cluster }).server, { keyPrefix: "app:" });
   outageContract("redis", nodeRedisClients(redis).server, { keyPrefix: "app:" });
 });

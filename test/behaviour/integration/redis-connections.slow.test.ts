@@ -101,7 +101,7 @@ describe("a store that limiters share", { skip: withoutRedis }, () => {
 
 describe("Clusters and Sentinels", { skip: withoutRedis }, () => {
   test("a plain URL of a Cluster's node fails with the advice to use a Cluster URL", {
-    tags: "long",
+    tags: "release",
   }, async () => {
     const cluster = await startCluster();
     const limiters = cluster.nodes.map((node) => openBareForTest({ url: node.url }));

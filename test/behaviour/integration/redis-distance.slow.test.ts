@@ -76,7 +76,7 @@ function openLimiter(
 }
 
 describe("a distant Redis", { skip: withoutRedis }, () => {
-  test("decides the first check, with TLS and a password", { tags: "long" }, async (t) => {
+  test("decides the first check, with TLS and a password", { tags: "release" }, async (t) => {
     slowDownTimers();
     const port = await startWithTlsAndPassword(t);
     const url = `rediss://:secret@${await startDelayProxy(t, port, { roundTripMs: 220 })}`;
@@ -92,7 +92,7 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
   });
 
   test("is reached if its first answer takes as long as through a tunnel at 270 ms", {
-    tags: "long",
+    tags: "release",
   }, async (t) => {
     const { port } = await startServer(t);
     const address = await startDelayProxy(t, port, { roundTripMs: 2 * 270 });

@@ -110,7 +110,7 @@ describe("a Redis that cannot be reached", needsRedis, () => {
 
 describe("a Redis that hangs", needsRedis, () => {
   test("frees the memory of checks that time out, and never runs those that it had not sent", {
-    tags: "long",
+    tags: "release",
   }, async () => {
     const server = await startServer();
     const limiter = openBareForTest({ url: server.url });

@@ -1,6 +1,7 @@
 // `usage` reads the counts of keys, as a billing job does for all customers at once. On a real Redis and through a
 // service, 20,000 such reads must all be answered, without crowding out the checks. If the store is gone, `usage` must
 // reject: a guess of the failure policy would end up on an invoice. "Trap 44" is in the list of test/README.md.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type KeyUsage, type Limiter } from "tidegate";
@@ -100,9 +101,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
   });
 });
 
-test("trap 44: a client reads 20,000 customers at once, and rejects without the service", {
-  tags: "release",
-}, async (context) => {
+test("trap 44: a client reads 20,000 customers at once, and rejects without the service", async (context) => {
   const { service } = await startTestService(context, { policies: { api: quota } });
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, timeout: "5s", telemetry: { onWarning() {} } });

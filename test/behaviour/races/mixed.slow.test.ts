@@ -5,6 +5,7 @@
 // kills a few of them unless `kills` is 0. A ledger tracks the least and the most units that each key can have in use,
 // and askFor() throws if a decision contradicts it. A sum is exact if both are equal. "Traps" are listed in
 // test/README.md.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
@@ -22,7 +23,6 @@ const CALLS_PER_ROUND = 10_000;
 const REQUESTS_EACH = 1_500;
 
 describe("plain checks beside groups, ids and refunds, in 8 processes at once", {
-  tags: "long",
   skip: withoutRedis,
 }, () => {
   let redis: RedisServer;

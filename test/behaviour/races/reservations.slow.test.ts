@@ -4,6 +4,7 @@
 //
 // The numbered traps are mistakes that test/README.md lists: a check and its increment as two steps (2), a retry that
 // is charged twice (4), and units whose holder has crashed (10).
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { checkAccounts } from "tidegate-test-support/account";
@@ -44,9 +45,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     const CALLS = 5_000;
 
     for (const workload of [FEW_KEYS, MANY_KEYS]) {
-      test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${workload.name}`, {
-        tags: "long",
-      }, async () => {
+      test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${workload.name}`, async () => {
         await runRounds(fleet, CALLS, async (round) => {
           const ledger = await raceReservations({ fleet, redis }, { ...round, kills: 0 }, workload);
 
@@ -57,9 +56,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       });
     }
 
-    test("trap 2: processes killed between reserve and settle leave only their reservations", {
-      tags: "release",
-    }, async () => {
+    test("trap 2: processes killed between reserve and settle leave only their reservations", async () => {
       await runRounds(fleet, CALLS, async (round) => {
         const roundWithKills = { ...round, kills: KILLS };
         const ledger = await raceReservations({ fleet, redis }, roundWithKills, FEW_KEYS);
@@ -179,9 +176,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     }
   });
 
-  test("trap 10: an expired reservation of a killed process counts in full until it is settled, once", {
-    tags: "release",
-  }, async () => {
+  test("trap 10: an expired reservation of a killed process counts in full until it is settled, once", async () => {
     const TTL_MS = 500;
     const ESTIMATE = 10;
     const [policy, key] = ["shared-id", "abandoned"] as const;

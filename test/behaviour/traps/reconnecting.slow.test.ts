@@ -33,7 +33,7 @@ describe("a process that was frozen while Redis closed its connections", {
   const KEYS = ["a", "b", "c", "d"];
 
   test("trap 37: a process that wakes counts its first check, with every client", {
-    tags: "long",
+    tags: "release",
   }, async (context) => {
     const { limiters, servers } = await openLimiterForEachClient(context);
     await assertRedisCountsEachKey(limiters, { remaining: LIMIT - 1 });

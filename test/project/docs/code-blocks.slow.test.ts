@@ -79,7 +79,7 @@ for (const { page, blocks } of pages) {
 
 // A syntax error on any page also fails "a wrong import": the compiler then checks no types.
 for (const { name, page, blocks, message } of MISTAKES) {
-  test(`a page with ${name} fails`, { tags: "long" }, async () => {
+  test(`a page with ${name} fails`, { tags: "release" }, async () => {
     const checked = checkPage(page, blocks).then(() => runExamples(page, blocks));
     await assert.rejects(checked, message);
   });

@@ -1,6 +1,7 @@
 // Compiles the `@example` of each docstring. An example is a fragment, so it is completed to a program: it gets the
 // exports of its own file, some common imports, and declarations of the values that an application would have. The
 // build of the site checks that each public function has an example.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { join } from "node:path";

@@ -150,7 +150,7 @@ async function startProcess(context: TestContext, ...args: string[]) {
   return { ...visit(url!, token!), output: () => output };
 }
 
-test("the server starts without a Redis", { tags: "long" }, async (context) => {
+test("the server starts without a Redis", { tags: "release" }, async (context) => {
   const { call, page } = await startProcess(context);
 
   await call("/api/forecast");

@@ -9,7 +9,7 @@ import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {
-  test(`the start page for ${name} denies the fourth request`, { tags: "long" }, async (t) => {
+  test(`the start page for ${name} denies the fourth request`, { tags: "release" }, async (t) => {
     const port = String(await freePort());
     const code = codeBlocks(`docs/start/http.md#${name}`).find(
       ({ language }) => language === "js",

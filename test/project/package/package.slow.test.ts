@@ -350,7 +350,9 @@ describe("the service and its command", () => {
   });
 
   // test/outside/upgrade runs the same from the first release.
-  test("a rolling upgrade and a rollback keep every count", { skip: withoutRedis }, (context) =>
-    upgradeAndRollBack(context, { former: consumer, next: consumer }),
+  test(
+    "a rolling upgrade and a rollback keep every count",
+    { tags: "release", skip: withoutRedis },
+    (context) => upgradeAndRollBack(context, { former: consumer, next: consumer }),
   );
 });

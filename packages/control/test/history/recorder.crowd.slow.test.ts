@@ -1,6 +1,7 @@
 // The recorder of the history with many keys and many nodes. The history keeps the traffic in steps. Each request is
 // counted in one step of each tier: 10 seconds, a minute, 10 minutes and an hour. All nodes write to the same steps,
 // with `swap`. The clock is manual, and the traffic is at 03:00.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";

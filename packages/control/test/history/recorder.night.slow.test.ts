@@ -3,6 +3,7 @@
 // `at("03:00")` is a time of that night, and `at("22:00", 1)` one of the evening before.
 //
 // Nothing refills. The policy "api" allows a key 100 units, and "login" two requests, by its limit "short".
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -209,7 +210,6 @@ test("files of peers: the history of all nodes is added up, and outlasts them", 
 });
 
 test("Redis Cluster: the history of all nodes is added up, and outlasts them", {
-  tags: "long",
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedisCluster();

@@ -254,7 +254,7 @@ for (const wrong of [{ key: NEW.key }, { ca: "" }, { cert: "half" }]) {
 }
 
 test("a node sends and receives gossip with its renewed certificate", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   const port = await freePort();
   const members = [`127.0.0.1:${port}`];

@@ -21,7 +21,10 @@ const policies = loginPolicies({
 });
 
 for (const start of [startRedis, startRedisCluster]) {
-  describe(start.name, { skip: withoutRedis, tags: start === startRedis ? [] : ["long"] }, () => {
+  describe(start.name, {
+    skip: withoutRedis,
+    tags: start === startRedis ? [] : ["release"],
+  }, () => {
     const scope = suiteScope();
     let url: string;
     let prefixes = 0;

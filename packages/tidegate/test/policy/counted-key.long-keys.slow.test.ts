@@ -127,7 +127,7 @@ for (const [name, call] of Object.entries(calls)) {
 }
 
 test("trap 8: 60,000 keys of 1,024 characters take less than 20 MB", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const limiter = createLimiter({ policies: { api: { limits } } });
   const before = heapUsed();

@@ -236,7 +236,7 @@ test("it fails if Redis does not let it list the keys", { skip: withoutRedis }, 
 
 test("the search for keys may take longer than a connection may otherwise be silent", {
   skip: withoutRedis,
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
@@ -255,7 +255,7 @@ test("the search for keys may take longer than a connection may otherwise be sil
 
 test("the list of keys may be larger than a connection's memory", {
   skip: withoutRedis,
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());

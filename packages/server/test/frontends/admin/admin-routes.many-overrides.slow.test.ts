@@ -1,6 +1,7 @@
 // A billing system may put thousands of keys on plans. It sends them in batches of up to 1,000, and reads them back in
 // pages or as an export. The policy "api" of start() has a limit of 1, and the plans "pro" with 5 and "team" with 9. So
 // `limitOf(key)` shows which applies, and is 0 for a blocked key. keysOf(n) returns the keys c0, c1, and so on.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";

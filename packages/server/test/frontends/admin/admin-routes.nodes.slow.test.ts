@@ -60,7 +60,7 @@ const isBlocked = async (node: Node, key: string) =>
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   const options = {
-    tags: kind === "Redis Cluster" ? "release" : [],
+    tags: kind === "Redis" ? [] : "release",
     skip: kind !== "gossip" && withoutRedis,
   };
 

@@ -97,7 +97,7 @@ for (const [what, without] of Object.entries(WITHOUT)) {
 
     test("but not on a node that a rollout has not reached", {
       skip: withoutRedis,
-      tags: "long",
+      tags: "release",
     }, async (context) => {
       const settings = { store: (await startStore(context)).url };
       const old = await start(context, settings, WITH_BLOCK);
@@ -119,7 +119,7 @@ for (const [what, without] of Object.entries(WITHOUT)) {
 
 test("a node that keeps the old file blocks the key when the rollout is overdue", {
   skip: withoutRedis,
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   const redis = await startStore(context);
   const settings = { store: redis.url };
@@ -143,7 +143,7 @@ test("a node that keeps the old file blocks the key when the rollout is overdue"
 
 test("an unblock stays while a rollout is still bringing its block to other nodes", {
   skip: withoutRedis,
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   const settings = { store: (await startStore(context)).url };
   const old = await start(context, settings, WITHOUT["the block"]);
@@ -159,7 +159,7 @@ test("an unblock stays while a rollout is still bringing its block to other node
 
 test("a removal during an outage outlasts a restart, and reaches Redis later", {
   skip: withoutRedis,
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   const redis = await startStore(context);
   const settings = { store: redis.url, ...onDisk() };

@@ -1,6 +1,7 @@
 // A service without Redis saves its counts and blocks in the directory tidegate.data. These tests restart real
 // processes after an accident: a wrong date, or a directory that was deleted or overwritten. The right date is 15 June
 // 2027. Ann has two monthly quotas, a local one and one under gossip, and the tests treat both alike.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";

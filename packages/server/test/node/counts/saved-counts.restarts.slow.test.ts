@@ -94,7 +94,7 @@ test("on another port, a service refuses to start if the folder is in use, or on
 });
 
 test("a second service takes over the one database, or refuses to start", {
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const directory = newDirectory();
   let running = await serve(t, { directory });
@@ -138,7 +138,7 @@ test("gossiping services with one port and one directory, as in containers, lose
   assert.deepEqual(await restarted.blockedKeys(), ["a", "b", "c", "d"]);
 });
 
-test("a node with gossip saves its local and its shared counts", { tags: "long" }, async (t) => {
+test("a node with gossip saves its local and its shared counts", { tags: "release" }, async (t) => {
   const directory = newDirectory();
   const port = await freePort();
   const yaml = `${policiesYaml()}  shared:

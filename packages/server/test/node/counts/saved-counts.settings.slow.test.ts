@@ -13,7 +13,7 @@ import { query } from "./support.ts";
 const hasRows = (file: string, table: string) => query(file, `SELECT 1 FROM ${table}`).length > 0;
 
 test("data.counts: false removes earlier keys from the disk, and keeps the blocks", {
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const directory = newDirectory();
   const file = join(directory, "tidegate.data", DATABASE);
@@ -55,7 +55,7 @@ test("a start reports a directory that is not writable", async (t) => {
 });
 
 test("data.counts switches the files off, and data.directory moves them", {
-  tags: "long",
+  tags: "release",
 }, async (t) => {
   const directory = newDirectory();
   const file = join(directory, "a/b", DATABASE);

@@ -49,7 +49,7 @@ function isServing(port: number): Promise<boolean> {
 }
 
 test("a service waits for a frozen peer, and is then ready over HTTP and gRPC with a warning", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   // Behind a mute proxy, the peer accepts connections, but never answers.
   const frozenPeer = await startNode(context);
@@ -117,7 +117,7 @@ test("a start with peers fails if the default policy is unknown", async (context
 });
 
 test("a service joins and is ready even if the store of other policies is unreachable", {
-  tags: "long",
+  tags: "release",
 }, async (context) => {
   const store = createManualStore();
   store.pingAnswer = async () => {

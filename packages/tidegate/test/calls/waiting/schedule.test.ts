@@ -407,7 +407,7 @@ test("when the limiter closes, waiting jobs are rejected", async () => {
 });
 
 test("beyond 50,000 waiting requests, one more is denied, but a key with room is served", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const { limiter } = create();
   await limiter.check(hourly);

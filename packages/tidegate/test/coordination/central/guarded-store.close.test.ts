@@ -190,7 +190,7 @@ test("after close() every call is rejected, in any state of the circuit", async 
 });
 
 test("an outage of an hour under load has a bounded number of timers, and one probe per step", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const guarded = await startGuardedLimiter(policies);
   await guarded.goDown();

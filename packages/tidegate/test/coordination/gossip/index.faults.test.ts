@@ -30,7 +30,7 @@ async function countUsed(cluster: Cluster, node: number, keys: number): Promise<
 // Overload and bad networks
 
 test("in steady overload all nodes together allow the limit in every second", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster();
   const keys = Array.from({ length: 20 }, (_, index) => `user:${index}`);
@@ -49,7 +49,7 @@ test("in steady overload all nodes together allow the limit in every second", {
 });
 
 test("the nodes keep the limit although 30 % of the messages are lost and 30 % are repeated", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster();
   Object.assign(cluster.weather, { loss: 0.3, repeats: 0.3, latencyUs: 5_000 });
@@ -107,7 +107,7 @@ test("a node that restarts with empty memory recovers its counts from peers", as
 });
 
 test("the units of a node that restarts every second stay counted", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster();
 
@@ -179,7 +179,7 @@ test("a closed node sends and answers nothing", async () => {
 });
 
 test("a node that slept for 30 s continues, without wrong denials or excess", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster();
   const load = loadOf(60);

@@ -141,7 +141,7 @@ function drawDamaged(
 
 // Noise and damage
 
-test("random bytes are rejected, with and without a secret", { tags: "long" }, async () => {
+test("random bytes are rejected, with and without a secret", { tags: "release" }, async () => {
   for (const secret of [undefined, SECRET]) {
     const { cluster, random, node } = await createTarget({ seed: 1, secret });
     node.messages.length = 0;

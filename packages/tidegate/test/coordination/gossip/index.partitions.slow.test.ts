@@ -79,7 +79,7 @@ const PARTITION_SECONDS = sized(20, 5);
 const SEEDS = isFullSize ? [1, 2] : [1];
 
 for (const [name, sides] of Object.entries(SIDES)) {
-  const tags = sides.length > 2 ? "long" : [];
+  const tags = sides.length > 2 ? "release" : [];
   test(`${name}, "full": each side enforces the whole limit`, { tags }, async () => {
     for (const seed of SEEDS) {
       const cluster = await createCluster("full", seed);
@@ -127,7 +127,7 @@ for (const { partition, rule, max } of [
   { partition: "share", rule: "once in total", max: DAY_LIMIT + UNITS_UNTIL_NOTICED },
 ] as const) {
   test(`"${partition}" allows the limit of a window at most ${rule}`, {
-    tags: "long",
+    tags: "release",
   }, async () => {
     const cluster = await createCluster(partition, 4);
     const load = loadOf(4, { perSecond: 20, policy: "day" });
@@ -170,7 +170,7 @@ for (const { partition, limitsAllowed, minUse } of [
   { partition: "share", limitsAllowed: 1, minUse: MIN_USE.oneWayShare },
 ] as const) {
   test(`"${partition}": a one-way partition allows no more than a two-way one, and heals`, {
-    tags: "long",
+    tags: "release",
   }, async () => {
     const cluster = await createCluster(partition, 6);
     const load = loadOf(6);
@@ -188,7 +188,7 @@ for (const { partition, limitsAllowed, minUse } of [
 }
 
 test("if the sides change during a partition, the worst split bounds the allowed requests", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster("full", 7);
   const load = loadOf(7);
@@ -208,7 +208,7 @@ test("if the sides change during a partition, the worst split bounds the allowed
 });
 
 test('an idle side keeps its part under "share", and has it when requests arrive', {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster("share", 8);
   const load = loadOf(8);

@@ -1,4 +1,5 @@
 // Credit returns although the traffic never pauses, and is more than the store could decide without it.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { SEED } from "tidegate-test-support/seed";
@@ -35,20 +36,18 @@ for (const { name, stallMs, options } of [
   { name: "on twenty nodes", stallMs: 2_500, options: TWENTY_NODES },
   { name: "under the longest timeout", stallMs: 3_500, options: { policy: { timeout: "1s" } } },
 ] as const) {
-  test(`credit is back within five seconds of a stall ${name}`, { tags: "release" }, async () => {
+  test(`credit is back within five seconds of a stall ${name}`, async () => {
     await assertCreditAfter(await stallStore(stallMs, options), 5_000);
   });
 }
 
-test("credit returns to a store with a seventh of the capacity", {
-  tags: "release",
-}, async () => {
+test("credit returns to a store with a seventh of the capacity", async () => {
   await assertCreditAfter(await stallStore(2_500, { storeRate: 2_000 }), 15_000);
 });
 
 for (const options of [{ nodes: 5 }, TWENTY_NODES]) {
   const name = `${options.nodes} nodes that start under load give credit within ten seconds`;
-  test(name, { tags: "release" }, async () => {
+  test(name, async () => {
     await assertCreditAfter(createBusyNodes({ ...USUAL, ...options }), 10_000);
   });
 }

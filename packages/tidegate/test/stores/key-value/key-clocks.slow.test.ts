@@ -1,5 +1,6 @@
 // Nodes with wrong clocks share a key. Three nodes have clocks at -skew, 0 and +skew, and a caller asks them in turn,
 // five times a second, under 60 a minute. Each run lasts ten minutes on a manual clock.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingLog, slidingWindow, tokenBucket } from "tidegate";

@@ -9,7 +9,7 @@ import { createBounded } from "./bounded-store.ts";
 
 const MB = 1_000_000;
 
-test("the records of reset keys are bounded", { tags: "long" }, async () => {
+test("the records of reset keys are bounded", { tags: "release" }, async () => {
   const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
   const { limiter } = createBounded({ api: { limits } }, { maxBytes: MB });
   const before = heapUsed();
@@ -41,7 +41,7 @@ for (const limits of [
 ]) {
   const name = limits[0]!.algorithm;
   test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, {
-    tags: "long",
+    tags: "release",
   }, () => {
     const { limiter, clock, store } = createBounded({ api: { limits } }, { maxBytes: 500 * MB });
     const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;

@@ -103,7 +103,7 @@ test("drops the key with the least usage, so a flood of new keys evicts itself",
 });
 
 test("trap 9: new keys have room in shared counts if every other key is being limited", {
-  tags: "long",
+  tags: "release",
 }, () => {
   const clock = createManualClock();
   const { store, counters } = createBounded(50, clock);

@@ -92,7 +92,7 @@ const DELETIONS: Record<string, (file: string) => string[]> = {
 
 for (const [name, pathsOf] of Object.entries(DELETIONS)) {
   // Each case starts a process, so only the first is among the quick tests.
-  const tags = name === "file" ? [] : "long";
+  const tags = name === "file" ? [] : "release";
 
   test(`the ${name} is deleted: a running process keeps the counts, and shares them`, {
     tags,
@@ -120,7 +120,7 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
   });
 
   test(`the ${name} is deleted, and a new process comes first: both count together`, {
-    tags: "long",
+    tags: "release",
   }, async (context) => {
     const { take, directory, file } = open(context);
     await take(80);

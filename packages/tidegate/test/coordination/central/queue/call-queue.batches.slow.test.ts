@@ -26,7 +26,7 @@ function checkKeys(check: (key: string) => Promise<Decision>, count: number) {
 
 for (const coordination of ["central", "hybrid"] as const) {
   for (const [name, call] of Object.entries(CALLS)) {
-    const tags = name === "checks" ? [] : "long";
+    const tags = name === "checks" ? [] : "release";
 
     test(`a batch of ${name} outlasts the timeout, and is served (${coordination})`, {
       tags,

@@ -2,6 +2,7 @@
 // before they fill the heap. The store of these tests answers nothing until `stopPacing()`.
 //
 // Needs its own process: it measures the heap.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -12,9 +13,7 @@ import { CALLS, createPacedLimiter, range } from "../paced-limiter.ts";
 const HEAP_BYTES = 40e6;
 
 for (const name of ["checks", "lists with a new key each", "reservations"]) {
-  test(`trap 38: waiting ${name} take a quarter of the heap at most`, {
-    tags: "long",
-  }, async () => {
+  test(`trap 38: waiting ${name} take a quarter of the heap at most`, async () => {
     const { limiter, events, seen: keysInStore, stopPacing } = createPacedLimiter();
     const call = (key: string) => CALLS[name]!(limiter, { policy: "api", key });
     for (const index of range(100)) call(`in flight ${index}`);

@@ -75,7 +75,7 @@ for (const { short, ...setup } of FLOOD_SETUPS) {
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`a lasting flood of new keys is denied in part, and is no outage (${coordination})`, {
-    tags: "long",
+    tags: "release",
   }, async () => {
     const { check, advanceMs, events } = createPaced({ coordination });
     const answers: Promise<Decision>[] = [];

@@ -206,7 +206,7 @@ test("a key that lives on its refill triggers no updates", async () => {
 });
 
 test("thousands of bursting keys are served with a bounded number of messages", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
 

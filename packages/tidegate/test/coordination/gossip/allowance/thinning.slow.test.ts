@@ -100,7 +100,7 @@ for (const { name, roundedToMs } of [
   { name: "Retry-After", roundedToMs: 1_000 },
 ]) {
   test(`a worker on each node that obeys ${name} gets its part of the rate`, {
-    tags: "long",
+    tags: "release",
   }, async () => {
     const { cluster } = await createCluster();
     const workers = cluster.nodes.map(({ limiter }) => ({ limiter, nextMs: 0, allowed: 0 }));

@@ -206,7 +206,7 @@ test("whatever a peer answers, only that message is lost", async (context) => {
   );
 });
 
-test("an unfinished request is closed after seconds", { tags: "long" }, async (context) => {
+test("an unfinished request is closed after seconds", { tags: "release" }, async (context) => {
   const { transport, received } = await startNode(context);
   const head = "POST /gossip HTTP/1.1\r\nHost: a\r\n";
   const unfinished = ["", head, `${head}Content-Length: 9\r\n\r\nshort`];

@@ -128,7 +128,7 @@ test("a node sends a new peer a syn, and so declines its push", async () => {
 });
 
 test("a large state is sent to each node about once, even over slow links", {
-  tags: "long",
+  tags: "release",
 }, async () => {
   const keys = 2_000;
   const receivers = 4;

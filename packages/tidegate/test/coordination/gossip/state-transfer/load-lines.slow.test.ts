@@ -3,6 +3,7 @@
 // tests start nodes from files with traffic between their lines, cut by a crash, or joined to older files.
 //
 // `askAll()` takes one unit of each key on each of the three nodes.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { test } from "vitest";

@@ -4,6 +4,7 @@
 // A "count" is one key of one policy. The first limit of a policy refills nothing during a history, so a plain sum is
 // the model. In the end every node must show that sum, except for units "at risk": those that a killed node may have
 // neither delivered nor saved.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import { SEED } from "tidegate-test-support/seed";

@@ -1,6 +1,7 @@
 // rateLimitHeaders() over random histories of a real limiter, with every algorithm, soft limits, shadow mode and
 // overrides. After each step, the headers must be well-formed and agree with the decision. They also predict the
 // future, such as that a retry passes after Retry-After. The test verifies that by moving the clock there and peeking.
+// @module-tag release
 
 import assert from "node:assert/strict";
 import {
