@@ -6,6 +6,7 @@
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { closeAfterTest } from "tidegate-test-support/close-after-test";
 import { fc } from "tidegate-test-support/fast-check";
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
@@ -224,9 +225,14 @@ test("the wrapper has the calls of the original on Redis, and its answers in an 
   for (const algorithm of ["fixedWindow", "slidingWindow", "tokenBucket"]) {
     const rule: Rule = [algorithm, 10, "10000 d", 10];
     for (const side of [require("@upstash/ratelimit"), wrapper]) {
-      await assertCallsWork(upstash(rule, { prefix: algorithm }, side));
-      await assertTimeoutAllows(upstash(rule, { redis: clientOf(silent.port), timeout: 20 }, side));
-      await assertAllCallsReject(upstash(rule, { redis: clientOf(await freePort()) }, side));
+      const open = (options: object) => {
+        const ratelimit = upstash(rule, options, side);
+        if (side === wrapper) closeAfterTest(ratelimit.tidegate);
+        return ratelimit;
+      };
+      await assertCallsWork(open({ prefix: algorithm }));
+      await assertTimeoutAllows(open({ redis: clientOf(silent.port), timeout: 20 }));
+      await assertAllCallsReject(open({ redis: clientOf(await freePort()) }));
     }
   }
 });
