@@ -15,6 +15,8 @@ export default class Reporter extends DefaultReporter {
     const mark = counts.failed === 0 ? "✔" : "✖";
     const seconds = (module.diagnostic().duration / 1_000).toFixed(1);
     this.log(`${mark} ${relative(".", module.moduleId)} (${describe(counts)}, ${seconds} s)`);
+    // The details come at the end, which a long run may reach much later, or never.
+    for (const line of describeFailures(module)) this.log(`    ${line}`);
   }
 
   onTestRunEnd(modules, unhandledErrors, reason) {
@@ -48,6 +50,17 @@ function countTests(modules) {
     }
   }
   return counts;
+}
+
+/** Returns the name and the first line of the error of each failed test or hook. */
+function describeFailures(module) {
+  const failures = [
+    ...[module, ...module.children.allSuites()].map((suite) => [suite.fullName, suite.errors()]),
+    ...module.children.allTests("failed").map((test) => [test.fullName, test.result().errors]),
+  ];
+  return failures
+    .filter(([, errors]) => errors.length > 0)
+    .map(([name = "the file", [error]]) => `${name}: ${error.message.split("\n", 1)}`);
 }
 
 function describe({ passed, failed, skipped }) {
