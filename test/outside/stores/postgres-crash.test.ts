@@ -109,8 +109,9 @@ test("kill -9 does not lose hybrid's payments for a long limit", async (context)
   // Checks until one is allowed on credit. The close then pays for it.
   let allowed = 0;
   await eventually(async () => {
-    allowed += 1;
-    assert.equal(await checkSource(limiter, "hybrid"), "credit");
+    const decision = await limiter.check({ policy: "api", key: "hybrid" });
+    if (decision.allowed) allowed += 1;
+    assert.equal(decision.source, "credit");
   });
   await limiter.close();
 
