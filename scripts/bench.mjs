@@ -38,7 +38,9 @@ ensurePackages();
 
 const peers = runsDefaults || isNamed("service", "frontends", "latency") ? installPeers() : {};
 if (runsDefaults || isNamed("jobs", "features")) peers.bottleneck = installBottleneck();
-if (runsDefaults || isNamed("servers")) peers["rate-limit-redis"] = installRateLimitRedis();
+if (runsDefaults || isNamed("first-example", "servers", "hybrid-servers")) {
+  peers["rate-limit-redis"] = installRateLimitRedis();
+}
 if (isNamed("features")) peers["hono-rate-limiter"] = installHonoRateLimiter();
 if (isNamed("against")) peers.h2load = installH2load();
 if (runsDefaults || isNamed("bundle", "against")) peers.esbuild = installEsbuild();

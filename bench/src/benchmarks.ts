@@ -11,7 +11,7 @@ import { everydayLimitsBenchmark } from "./everyday-limits/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
 import { memoryBenchmark, middlewareBenchmark } from "./first-example/in-memory.ts";
-import { serversBenchmark } from "./first-example/servers.ts";
+import { hybridServersBenchmark, serversBenchmark } from "./first-example/servers.ts";
 import { gossipUsersBenchmark } from "./gossip/many-users.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { heapBenchmark } from "./heap/benchmark.ts";
@@ -27,13 +27,19 @@ import { latencyBenchmark } from "./service/latency.ts";
 import { sizeBenchmark } from "./size/benchmark.ts";
 import { slidingWindowBenchmark } from "./sliding-window/benchmark.ts";
 
-/** The benchmarks of the run that writes docs/benchmarks.md, in the order of that page. */
-export const WHOLE_RUN: readonly Benchmark[] = [
-  memoryBenchmark,
+/** The benchmarks of the first part of docs/benchmarks.md, in the order of that page. */
+export const FIRST_EXAMPLE: readonly Benchmark[] = [
   middlewareBenchmark,
+  memoryBenchmark,
   serversBenchmark,
+  hybridServersBenchmark,
   centralBenchmark,
   instructionsBenchmark,
+  sizeBenchmark,
+];
+
+/** The benchmarks of its second part. */
+export const EVERYTHING_ELSE: readonly Benchmark[] = [
   broadcastBenchmark,
   jobsBenchmark,
   manyUsersBenchmark,
@@ -46,7 +52,6 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   gossipUsersBenchmark,
   serviceBenchmark,
   latencyBenchmark,
-  sizeBenchmark,
   heapBenchmark,
   coldStartBenchmark,
   bundleBenchmark,

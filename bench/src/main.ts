@@ -1,5 +1,6 @@
 // `npm run bench`: runs the benchmarks, prints their tables, and writes docs/benchmarks.md with its charts and tables.
-// With names, it runs only those; it then writes only tables that stand alone, and none if the run is quick.
+// With `first-example`, it runs and writes only that part of the page. With names, it runs only those; it then writes
+// only tables that stand alone, and none if the run is quick.
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -7,9 +8,14 @@ import { parseArgs } from "node:util";
 import { createAgainstBenchmark, PARTS } from "./against/benchmark.ts";
 import { describeCheckout, HERE } from "./against/checkout.ts";
 import type { Benchmark, Effort, Run } from "./benchmark.ts";
-import { LONG_SCENARIOS, WHOLE_RUN } from "./benchmarks.ts";
+import { EVERYTHING_ELSE, FIRST_EXAMPLE, LONG_SCENARIOS } from "./benchmarks.ts";
 import { createFeaturesBenchmark } from "./features/benchmark.ts";
-import { requirePlaces, writePages, writeTables } from "./pages/write-pages.ts";
+import {
+  requirePlaces,
+  writeEverythingElse,
+  writeFirstExample,
+  writeTables,
+} from "./pages/write-pages.ts";
 import { describeMachine } from "./report/machine.ts";
 import { sectionToMarkdown } from "./report/markdown.ts";
 import type { Section } from "./report/section.ts";
@@ -18,6 +24,7 @@ import { createFrontendsBenchmark } from "./service/frontends.ts";
 const FULL: Effort = { rounds: 7, sliceMs: 300, quick: false };
 const QUICK: Effort = { rounds: 3, sliceMs: 100, quick: true };
 const RESULTS = `${HERE}bench/results.json`;
+const WHOLE_RUN = [...FIRST_EXAMPLE, ...EVERYTHING_ELSE];
 const KNOWN = [...WHOLE_RUN, ...LONG_SCENARIOS];
 /** These take the path of another checkout, and only print. */
 const COMPARISONS = new Map<
@@ -38,14 +45,15 @@ const { positionals: names, values: flags } = parseArgs({
 });
 const effort = flags.quick ? QUICK : FULL;
 const resumes = flags.resume === true;
-if (resumes && names.length > 0) fail("--resume continues a whole run, so it takes no names");
-const chosen = choose(names);
+const isOnlyFirstExample = names.join() === "first-example";
+const chosen = isOnlyFirstExample ? [] : choose(names);
+if (resumes && chosen.length > 0) fail("--resume continues only a whole run, or first-example");
 const machine = describeMachine();
 console.log(`${machine}\n`);
 const commit = describeCheckout(HERE);
 const day = new Date().toISOString().slice(0, 10);
 
-if (chosen.length === 0) await runWhole();
+if (chosen.length === 0) await publish(isOnlyFirstExample ? FIRST_EXAMPLE : WHOLE_RUN);
 for (const benchmark of chosen) {
   const sections = await runOne(benchmark);
   // The tables behind an answer of docs/benchmarks.md must be from the same run as that page.
@@ -59,11 +67,12 @@ for (const benchmark of chosen) {
 process.exit();
 
 /** Saves the results after each benchmark, and continues after a failure, so that `--resume` has little to repeat. */
-async function runWhole(): Promise<void> {
-  requirePlaces(HERE, WHOLE_RUN);
-  const command = `npm run bench${effort.quick ? " -- --quick" : ""}`;
+async function publish(benchmarks: readonly Benchmark[]): Promise<void> {
+  requirePlaces(HERE, benchmarks);
+  const words = effort.quick ? [...names, "--quick"] : names;
+  const command = words.length === 0 ? "npm run bench" : `npm run bench -- ${words.join(" ")}`;
   const run: Run = resumes ? readResults() : { day, commit, machine, command, sections: {} };
-  const missing = () => WHOLE_RUN.filter(({ name }) => run.sections[name] === undefined);
+  const missing = () => benchmarks.filter(({ name }) => run.sections[name] === undefined);
   const isSame = run.commit === commit && run.machine === machine && run.command === command;
   if (missing().length > 0 && !isSame) {
     fail(`the saved run is "${run.command}" at commit ${run.commit}, on ${run.machine}`);
@@ -83,7 +92,8 @@ async function runWhole(): Promise<void> {
     );
     process.exit(1);
   }
-  writePages(HERE, WHOLE_RUN, run);
+  writeFirstExample(HERE, run);
+  if (!isOnlyFirstExample) writeEverythingElse(HERE, run);
   console.log("docs/benchmarks.md, its charts and its tables are written.");
 }
 
@@ -128,7 +138,7 @@ function fail(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
   console.error(
     `${problem}.\nThe arguments are ${known}, ` +
-      "against PATH [PARTS], frontends [PATH], features [PATH] [WORDS], --quick and --resume.",
+      "first-example, against PATH [PARTS], frontends [PATH], features [PATH] [WORDS], --quick and --resume.",
   );
   process.exit(2);
 }

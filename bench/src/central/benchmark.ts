@@ -3,7 +3,7 @@
 import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { planRounds } from "../first-example/rounds.ts";
-import { BUCKET, FLEXIBLE, PING, SLIDING } from "../first-example/settings.ts";
+import { BUCKET, FLEXIBLE, PAGE, PING, SLIDING } from "../first-example/settings.ts";
 import type { Request } from "../process/answer.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barsOf, count, ratioBar, showCost, showGain } from "../report/figures.ts";
@@ -24,6 +24,7 @@ interface Load {
 const LOADS: readonly Load[] = [
   { inFlight: 1 },
   { inFlight: 4 },
+  { inFlight: 16 },
   { inFlight: 64 },
   { inFlight: 64, isCluster: true },
 ];
@@ -34,6 +35,7 @@ const LATENCY_CONTENDERS = [SLIDING, FLEXIBLE, PING];
 
 export const centralBenchmark: Benchmark = {
   name: "central",
+  page: PAGE,
   async *run(effort) {
     for (const load of LOADS) {
       const request = { concurrency: load.inFlight };

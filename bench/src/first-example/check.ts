@@ -1,4 +1,4 @@
-// One limiter that counts in memory, in a process of its own. Arguments: its name, and the number of keys.
+// One limiter that counts in memory, in a process of its own. Arguments: its name, and that of its load.
 
 import { setImmediate as nextTick } from "node:timers/promises";
 import { RateLimiterMemory } from "rate-limiter-flexible";
@@ -6,11 +6,16 @@ import { createLimiter, type Limit, slidingWindow, tokenBucket } from "tidegate"
 import { answerMeasurements } from "../process/answer.ts";
 import { chooseLimit } from "../process/trial.ts";
 import { requireAllowed, type Verdict, verifyLimiter, wasAllowed } from "../verify.ts";
-import { AMPLE, BUCKET, createRotation, FLEXIBLE, SLIDING, WINDOW_MS } from "./settings.ts";
+import { BATCH, LOADS, type LoadName, REAL_VISITORS } from "./loads.ts";
+import { BUCKET, FLEXIBLE, SLIDING } from "./settings.ts";
+
+const [name, loadName] = process.argv.slice(2) as [string, LoadName];
+const load = LOADS[loadName];
 
 /** Checks between two ticks, in which the limiter's timers can run. */
-const CHUNK = 2_048;
-const LIMIT = chooseLimit(AMPLE);
+const CHUNK = loadName === REAL_VISITORS ? BATCH : 2_048;
+const LIMIT = chooseLimit(load.limit);
+const WINDOW_MS = load.windowMs;
 
 interface Subject {
   check(key: string): Promise<unknown>;
@@ -37,27 +42,27 @@ const SUBJECTS: Record<string, () => Subject> = {
   },
 };
 
-const [name, keyCount] = process.argv.slice(2);
-const subject = SUBJECTS[name!]!();
-const nextUser = createRotation(Number(keyCount));
+const subject = SUBJECTS[name]!();
+const nextUser = load.openVisitors();
 
+/** Runs chunks of checks for `sliceMs`, and at least one. */
 async function measure(sliceMs: number): Promise<{ us: number }> {
   const endMs = performance.now() + sliceMs;
   const before = process.cpuUsage();
   let checks = 0;
-  while (performance.now() < endMs) {
+  do {
+    if (checks > 0) await nextTick();
     for (let index = 0; index < CHUNK; index += 1) {
       // A reused string has its hash already, which the key of a request never has.
       subject.requireAllowed(await subject.check(`user:${nextUser()}`));
     }
     checks += CHUNK;
-    await nextTick();
-  }
+  } while (performance.now() < endMs);
   const { user, system } = process.cpuUsage(before);
   return { us: (user + system) / checks };
 }
 
 answerMeasurements(
   ({ sliceMs }) => measure(Number(sliceMs)),
-  () => verifyLimiter(name!, (key) => wasAllowed(subject.check(key).then(subject.requireAllowed))),
+  () => verifyLimiter(name, (key) => wasAllowed(subject.check(key).then(subject.requireAllowed))),
 );

@@ -1,25 +1,54 @@
-// The first example in memory, beside the first example of each peer: `check`, and the middlewares.
+// The first example in memory, beside the first example of each peer: the middlewares, and `check`.
 
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
-import { barOf, barsOf, count, showGain } from "../report/figures.ts";
-import { ratio, type Section } from "../report/section.ts";
-import { planRounds } from "./rounds.ts";
-import { BUCKET, FLEXIBLE, FRAMEWORKS, SLIDING } from "./settings.ts";
+import { barOf, ratioBar, showGain } from "../report/figures.ts";
+import { type Measurement, ratio, type Section } from "../report/section.ts";
+import { median } from "../report/statistics.ts";
+import { FEW_KEYS, type LoadName, MANY_KEYS, REAL_VISITORS } from "./loads.ts";
+import { planRounds, planTraceRounds } from "./rounds.ts";
+import { BEHIND_PROXY, BUCKET, FLEXIBLE, FRAMEWORKS, PAGE, SLIDING } from "./settings.ts";
 
 const CHECK_FILE = new URL("./check.ts", import.meta.url);
 const MIDDLEWARE_FILE = new URL("./middleware.ts", import.meta.url);
-const KEY_COUNTS = [100, 100_000];
-const VISITORS = 100;
+
+const CHECK_LOADS: readonly LoadName[] = [FEW_KEYS, MANY_KEYS, REAL_VISITORS];
+const MIDDLEWARE_LOADS: readonly LoadName[] = [FEW_KEYS, REAL_VISITORS];
+
+/** Most applications are behind a proxy, so those come first. */
+const APPLICATIONS = [BEHIND_PROXY, "without a proxy"].flatMap((place) =>
+  Object.entries(FRAMEWORKS).map(([framework, contenders]) => {
+    return { name: `${framework} ${place}`, place, ...contenders };
+  }),
+);
+
+export const middlewareBenchmark: Benchmark = {
+  name: "middleware",
+  page: PAGE,
+  async *run(effort) {
+    for (const { name, place, ours, other } of APPLICATIONS) {
+      for (const load of MIDDLEWARE_LOADS) {
+        yield {
+          title: `${name}, ${load}`,
+          how: "",
+          measurements: await measure(MIDDLEWARE_FILE, [ours, other], [load, place], effort),
+          comparator: other,
+        };
+      }
+    }
+  },
+  answer: (sections) => [answerMiddlewares(sections)],
+};
 
 export const memoryBenchmark: Benchmark = {
   name: "memory",
+  page: PAGE,
   async *run(effort) {
-    for (const keys of KEY_COUNTS) {
+    for (const load of CHECK_LOADS) {
       yield {
-        title: `In memory, ${count(keys)} keys`,
-        how: `The processor time of \`await check\`, one at a time, over ${count(keys)} keys. Less is better.`,
-        measurements: await measure(CHECK_FILE, [SLIDING, FLEXIBLE, BUCKET], keys, effort),
+        title: `In memory, ${load}`,
+        how: "",
+        measurements: await measure(CHECK_FILE, [SLIDING, FLEXIBLE, BUCKET], [load], effort),
         comparator: FLEXIBLE,
       };
     }
@@ -27,90 +56,91 @@ export const memoryBenchmark: Benchmark = {
   answer: (sections) => [answerChecks(sections)],
 };
 
-export const middlewareBenchmark: Benchmark = {
-  name: "middleware",
-  async *run(effort) {
-    for (const [framework, { ours, other }] of Object.entries(FRAMEWORKS)) {
-      yield {
-        title: `Middleware in ${framework}`,
-        how:
-          "The processor time of a request, from the call of the middleware until the response is written. Less " +
-          `is better. The requests come from ${VISITORS} addresses, with ${framework}'s own objects but no socket.`,
-        measurements: await measure(MIDDLEWARE_FILE, [ours, other], VISITORS, effort),
-        comparator: other,
-      };
-    }
-  },
-  answer: (sections) => [answerMiddlewares(sections)],
-};
-
-async function measure(file: URL, names: readonly string[], keys: number, effort: Effort) {
-  const { sliceMs, ...plan } = planRounds(names.length, effort);
-  const args = [String(keys)];
+async function measure(
+  file: URL,
+  names: readonly string[],
+  args: readonly [LoadName, ...string[]],
+  effort: Effort,
+): Promise<Measurement[]> {
+  const isTrace = args[0] === REAL_VISITORS;
+  const { sliceMs, ...plan } = isTrace ? planTraceRounds(effort) : planRounds(names.length, effort);
   const results = await measureInTurn({ ...plan, file, names, args, request: { sliceMs } });
+
   return names.map((contender, index) => {
-    return { contender, unit: "µs", values: results[index]!.map(({ us }) => us!) } as const;
+    const times = results[index]!.map(({ us }) => us!);
+    return { contender, unit: "µs", values: isTrace ? mergeRounds(times) : times };
   });
 }
 
-function answerChecks(sections: readonly Section[]): Answer {
-  const loads = sections.map((section, index) => {
-    return { section, keys: `${count(KEY_COUNTS[index]!)} keys` };
+/** A round of the trace is too short to stand for itself, so this returns the median of every 40. */
+function mergeRounds(times: readonly number[]): number[] {
+  const groups = Map.groupBy(times, (_, round) => Math.floor(round / 40));
+  return Array.from(groups.values(), median);
+}
+
+function answerMiddlewares(sections: readonly Section[]): Answer {
+  const applications = APPLICATIONS.map(({ name, ours, other }) => {
+    const comparisons = MIDDLEWARE_LOADS.map((load) => {
+      const work = `${name}, ${load}`;
+      const section = sections.find(({ title }) => title === work)!;
+      const headline = { setting: `${name}, in memory`, load };
+      return { work, other, ratio: ratio(section, other, ours), headline };
+    });
+    const cells = comparisons.map((one) => showGain(one.ratio, "as fast"));
+    return { comparisons, row: `| ${name} | ${other} | ${cells.join(" | ")} |` };
   });
-  const rows = loads.map(({ section, keys }) => {
+  return {
+    question: "How much time does a middleware add?",
+    text:
+      "Compared with the usual limiter, `limitRequests` is:\n\n" +
+      `| in | beside | ${MIDDLEWARE_LOADS.join(" | ")} |\n|---|---|---|---|\n` +
+      `${applications.map(({ row }) => row).join("\n")}\n\n` +
+      "All of them count in memory and send their default headers. The times include writing the response, but " +
+      "not reading the request.",
+    name: "middleware",
+    chart: {
+      title: "Speed of the middleware ÷ the usual limiter",
+      hint: "further right is better; logarithmic scale",
+      groups: applications.map(({ comparisons }) =>
+        comparisons.map((one) => ratioBar(one.work, one.ratio)),
+      ),
+      isRatios: true,
+    },
+    section: sections[0]!,
+    comparisons: applications.flatMap(({ comparisons }) => comparisons),
+  };
+}
+
+function answerChecks(sections: readonly Section[]): Answer {
+  const loads = sections.map((section, index) => ({ section, load: CHECK_LOADS[index]! }));
+  const rows = loads.map(({ section, load }) => {
     const cells = [SLIDING, BUCKET].map((ours) =>
       showGain(ratio(section, FLEXIBLE, ours), "as fast"),
     );
-    return `| ${keys} | ${cells.join(" | ")} |`;
+    return `| ${load} | ${cells.join(" | ")} |`;
   });
   return {
     question: "How fast is a check in memory?",
     text:
       "Compared with rate-limiter-flexible, `check` is:\n\n" +
-      `| over | sliding window | token bucket |\n|---|---|---|\n${rows.join("\n")}\n\n` +
+      `| with | sliding window | token bucket |\n|---|---|---|\n${rows.join("\n")}\n\n` +
       "A busy sliding window has about 21 spans, while the peer's fixed window is one counter.",
     name: "memory",
     chart: {
       title: "Time of a check in memory",
       hint: "less is better",
-      groups: loads.map(({ section, keys }) =>
+      groups: loads.map(({ section, load }) =>
         [SLIDING, BUCKET, FLEXIBLE].map((name) => {
-          return { ...barOf(section, name), label: `${keys}: ${name}` };
+          return { ...barOf(section, name), label: `${load}: ${name}` };
         }),
       ),
     },
     section: sections[0]!,
-    comparisons: loads.map(({ section, keys }) => ({
-      work: `check in memory, ${keys}`,
+    comparisons: loads.map(({ section, load }) => ({
+      work: `check in memory, ${load}`,
       other: FLEXIBLE,
       ratio: ratio(section, FLEXIBLE, SLIDING),
-      headline: { setting: "`check` in memory", load: keys },
+      headline: { setting: "`check` in memory", load },
     })),
-  };
-}
-
-function answerMiddlewares(sections: readonly Section[]): Answer {
-  const comparisons = Object.entries(FRAMEWORKS).map(([framework, { ours, other }], index) => ({
-    work: `${framework} middleware in memory`,
-    other,
-    ratio: ratio(sections[index]!, other, ours),
-    headline: { setting: `${framework} middleware in memory`, load: `${VISITORS} keys` },
-  }));
-  const [express, fastify] = comparisons.map((one) =>
-    showGain(one.ratio, `as fast as ${one.other}`),
-  );
-  return {
-    question: "How much time does a middleware add?",
-    text:
-      `In Express, \`limitRequests\` is ${express}. In Fastify, it is ${fastify}. All of them count in memory ` +
-      "and send their default headers. The times include writing the response, but not reading the request.",
-    name: "middleware",
-    chart: {
-      title: "Time per request",
-      hint: "less is better",
-      groups: sections.map((section) => barsOf(section)),
-    },
-    section: sections[0]!,
-    comparisons,
   };
 }

@@ -1,5 +1,5 @@
 // One middleware that counts in memory, in a process of its own. It is called with the real objects of its framework,
-// without a socket. Arguments: its name, and the number of visitors.
+// without a socket. Arguments: its name, that of its load, and whether it is behind a proxy.
 
 import { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -13,11 +13,19 @@ import { limitRequests as limitFastify } from "tidegate/fastify";
 import { answerMeasurements } from "../process/answer.ts";
 import { chooseLimit } from "../process/trial.ts";
 import { verifyLimiter } from "../verify.ts";
-import { AMPLE, addressOf, createRotation, FRAMEWORKS, WINDOW_MS } from "./settings.ts";
+import { BATCH, LOADS, type LoadName } from "./loads.ts";
+import { addressOf, BEHIND_PROXY, FRAMEWORKS } from "./settings.ts";
 
-const LIMIT = chooseLimit(AMPLE);
+const [name, loadName, place] = process.argv.slice(2) as [string, LoadName, string];
+const load = LOADS[loadName];
+const isBehindProxy = place === BEHIND_PROXY;
+
+const LIMIT = chooseLimit(load.limit);
+const WINDOW_MS = load.windowMs;
 const OPTIONS = { limit: LIMIT, window: `${WINDOW_MS}ms` } as const;
-const BATCH = 100;
+const PROXY_ADDRESS = "10.0.0.1";
+/** By default, @fastify/rate-limit remembers 5,000 keys, which is fewer than a minute of real visitors has. */
+const PEER_KEYS = 100_000;
 /** A measurement that takes this long is waiting for a request that the middleware has answered itself. */
 const TIMEOUT_MS = 60_000;
 
@@ -40,8 +48,9 @@ function passed(error?: unknown): void {
   else if (waiting === 0) batch.resolve();
 }
 
-function inExpress(middleware: RequestHandler): Prepare {
+function inExpress(middleware: RequestHandler, trustsProxy = false): Prepare {
   const app = express();
+  if (trustsProxy) app.set("trust proxy", 1);
   return (req, res) => {
     const request = Object.setPrototypeOf(req, app.request);
     const response = Object.setPrototypeOf(res, app.response);
@@ -51,9 +60,12 @@ function inExpress(middleware: RequestHandler): Prepare {
 }
 
 /** A first hook holds each request back, and a last one holds it again. Fastify runs the plugin's hook between them. */
-async function inFastify(register: (app: FastifyInstance) => PromiseLike<unknown>) {
+async function inFastify(
+  register: (app: FastifyInstance) => PromiseLike<unknown>,
+  trustsProxy = false,
+) {
   type HeldRequest = FastifyRequest & { held: Prepared };
-  const app = Fastify().decorateRequest("held", null);
+  const app = Fastify({ trustProxy: trustsProxy && PROXY_ADDRESS }).decorateRequest("held", null);
   let prepared: Prepared;
   app.addHook("onRequest", (request, reply, run) => {
     prepared = { res: reply.raw, run, answer: run };
@@ -76,21 +88,28 @@ async function inFastify(register: (app: FastifyInstance) => PromiseLike<unknown
   };
 }
 
+/** Tidegate recognises a proxy in a private network by itself. The peers need their framework's setting. */
 const SUBJECTS: Record<string, () => Prepare | Promise<Prepare>> = {
   [FRAMEWORKS.Express.ours]: () => inExpress(limitExpress(OPTIONS)),
-  [FRAMEWORKS.Express.other]: () => inExpress(rateLimit({ limit: LIMIT, windowMs: WINDOW_MS })),
+  [FRAMEWORKS.Express.other]: () =>
+    inExpress(rateLimit({ limit: LIMIT, windowMs: WINDOW_MS }), isBehindProxy),
   [FRAMEWORKS.Fastify.ours]: () => inFastify((app) => app.register(limitFastify(OPTIONS))),
-  [FRAMEWORKS.Fastify.other]: () =>
-    inFastify((app) => app.register(fastifyRateLimit, { max: LIMIT, timeWindow: WINDOW_MS })),
+  [FRAMEWORKS.Fastify.other]() {
+    const options = { max: LIMIT, timeWindow: WINDOW_MS, cache: PEER_KEYS };
+    return inFastify((app) => app.register(fastifyRateLimit, options), isBehindProxy);
+  },
 };
 
-const [name, visitors] = process.argv.slice(2);
-const prepare = await SUBJECTS[name!]!();
-const nextVisitor = createRotation(Number(visitors));
+const prepare = await SUBJECTS[name]!();
+const nextVisitor = load.openVisitors();
 
 function prepareRequest(visitor: number): Prepared {
-  const req = new IncomingMessage({ remoteAddress: addressOf(visitor) } as Socket);
-  Object.assign(req, { method: "GET", url: "/", headers: { host: "shop.example" } });
+  const address = addressOf(visitor);
+  const host = "shop.example";
+  const headers = isBehindProxy ? { host, "x-forwarded-for": address } : { host };
+  const remoteAddress = isBehindProxy ? PROXY_ADDRESS : address;
+  const req = new IncomingMessage({ remoteAddress } as Socket);
+  Object.assign(req, { method: "GET", url: "/", headers });
   return prepare(req, new ServerResponse(req));
 }
 
@@ -100,9 +119,9 @@ function hasSentLimit({ res }: Prepared): boolean {
 }
 
 /** Returns true if the middleware passes a request on, and false if it answers with 429. */
-async function check(): Promise<boolean> {
+async function check(visitor: number): Promise<boolean> {
   const waitingBefore = waiting;
-  const { res, run } = prepareRequest(0);
+  const { res, run } = prepareRequest(visitor);
   run();
   // All contenders count in memory, so they are done within a tick.
   await nextTick();
@@ -112,6 +131,12 @@ async function check(): Promise<boolean> {
   throw new Error(`the middleware neither passed nor denied a request (status ${res.statusCode})`);
 }
 
+async function trial(): Promise<void> {
+  await verifyLimiter(name, () => check(0));
+  if (!(await check(1))) throw new Error(`${name} does not count each visitor separately`);
+}
+
+/** Runs batches of requests for `sliceMs`, and at least one. */
 async function measure(sliceMs: number): Promise<{ us: number }> {
   using _timeout = setTimeout(
     () => batch.reject(new Error("the middleware did not pass a request on")),
@@ -120,7 +145,7 @@ async function measure(sliceMs: number): Promise<{ us: number }> {
   const endMs = performance.now() + sliceMs;
   let count = 0;
   let spentUs = 0;
-  while (performance.now() < endMs) {
+  do {
     const requests = Array.from({ length: BATCH }, () => prepareRequest(nextVisitor()));
     waiting = BATCH;
     batch = Promise.withResolvers();
@@ -135,11 +160,8 @@ async function measure(sliceMs: number): Promise<{ us: number }> {
     count += BATCH;
     if (!requests.every(hasSentLimit)) throw new Error("the middleware sent no headers");
     await nextTick();
-  }
+  } while (performance.now() < endMs);
   return { us: spentUs / count };
 }
 
-answerMeasurements(
-  ({ sliceMs }) => measure(Number(sliceMs)),
-  () => verifyLimiter(name!, check),
-);
+answerMeasurements(({ sliceMs }) => measure(Number(sliceMs)), trial);

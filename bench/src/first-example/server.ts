@@ -1,9 +1,11 @@
 // A whole server behind a proxy, whose middleware counts in Redis, in a process of its own. Arguments: the name of the
-// middleware, and the URL of Redis. A measurement returns the process id and the port.
+// middleware, the URL of Redis, and Tidegate's coordination. A measurement returns the process id, the port, and
+// whether the middleware must ask Redis for each request.
 
 import { once } from "node:events";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import fastifyRateLimit from "@fastify/rate-limit";
 import express, { type RequestHandler } from "express";
 import { rateLimit } from "express-rate-limit";
@@ -16,10 +18,14 @@ import { answerMeasurements } from "../process/answer.ts";
 import { chooseLimit } from "../process/trial.ts";
 import { programOf } from "../service/peers.ts";
 import { verifyLimiter } from "../verify.ts";
-import { AMPLE, addressOf, FRAMEWORKS, WINDOW_MS } from "./settings.ts";
+import { AMPLE, addressOf, EVERYDAY_LIMIT, FRAMEWORKS, WINDOW_MS } from "./settings.ts";
 
-const [name, url] = process.argv.slice(2) as [string, string];
-const LIMIT = chooseLimit(AMPLE);
+const [name, url, coordination] = process.argv.slice(2) as [string, string, "central" | "hybrid"];
+const isHybrid = coordination === "hybrid";
+// The credit of `hybrid` depends on the limit, so it gets an everyday one, in its trial too.
+const LIMIT = isHybrid ? EVERYDAY_LIMIT : chooseLimit(AMPLE);
+const windowMs = isHybrid ? 60_000 : WINDOW_MS;
+const FIRST_CREDIT_MS = 2_500;
 
 // If Redis is late, Tidegate counts in memory and warns. The benchmark must not time that.
 let warning: Error | undefined;
@@ -29,7 +35,8 @@ process.on("warning", (emitted) => {
 
 function ourOptions() {
   const store = redisStore({ url });
-  return { limit: LIMIT, window: `${WINDOW_MS}ms`, store, name: "shop", timeout: "1s" } as const;
+  const window = `${windowMs}ms` as const;
+  return { limit: LIMIT, window, store, name: "shop", coordination, timeout: "1s" } as const;
 }
 
 async function serveExpress(middleware: RequestHandler): Promise<Server> {
@@ -56,11 +63,11 @@ const SERVERS: Record<string, () => Promise<Server>> = {
     const client = new Redis(url);
     const sendCommand = (command: string, ...args: string[]) => client.call(command, ...args);
     const store = new RedisStore({ sendCommand });
-    return serveExpress(rateLimit({ limit: LIMIT, windowMs: WINDOW_MS, store }));
+    return serveExpress(rateLimit({ limit: LIMIT, windowMs, store }));
   },
   [FRAMEWORKS.Fastify.ours]: () => serveFastify((app) => app.register(limitFastify(ourOptions()))),
   [FRAMEWORKS.Fastify.other]() {
-    const options = { max: LIMIT, timeWindow: WINDOW_MS, redis: new Redis(url) };
+    const options = { max: LIMIT, timeWindow: windowMs, redis: new Redis(url) };
     return serveFastify((app) => app.register(fastifyRateLimit, options));
   },
 };
@@ -78,12 +85,20 @@ async function check(visitor: number): Promise<boolean> {
   throw new Error(`${name} answered ${response.status}: ${text}`);
 }
 
+const asksEachTime = !(isHybrid && name.startsWith("tidegate"));
+
 async function trial(): Promise<void> {
+  // The trial must include the requests that `hybrid` allows on credit, which a node does not give at first.
+  if (!asksEachTime) {
+    await check(2);
+    await sleep(FIRST_CREDIT_MS);
+  }
+
   await verifyLimiter(name, () => check(0));
   if (!(await check(1))) throw new Error(`${name} counts the proxy, and not its visitors`);
 }
 
 answerMeasurements(async () => {
   if (warning !== undefined) throw warning;
-  return { pid: process.pid, port };
+  return { pid: process.pid, port, asksEachTime: Number(asksEachTime) };
 }, trial);

@@ -1,147 +1,142 @@
 // The first example on Redis as users run it: whole Express and Fastify servers, beside the first example of each peer.
 
-import { startRedis } from "tidegate-test-support/redis-server";
-import type { Answer, Benchmark, Effort } from "../benchmark.ts";
-import { beginAccount } from "../hybrid/redis-use.ts";
-import { startContender, verifyContender } from "../process/contender.ts";
-import { startCpuMeter } from "../process/cpu-time.ts";
+import type { Answer, Benchmark } from "../benchmark.ts";
 import { ratioBar, showGain } from "../report/figures.ts";
-import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
-import { median } from "../report/statistics.ts";
-import { planRounds } from "./rounds.ts";
-import { FRAMEWORKS } from "./settings.ts";
-import { VISITORS, Visitors } from "./visitors.ts";
+import { ratio, type Section } from "../report/section.ts";
+import { replayTrace } from "../traffic/real-visitors.ts";
+import { measureServers, type ServerSetup, summarize } from "./measure-servers.ts";
+import { planHybridRounds, planRounds, type RoundPlan } from "./rounds.ts";
+import { createRotation, EVERYDAY_LIMIT, FRAMEWORKS, PAGE } from "./settings.ts";
 
-const FILE = new URL("./server.ts", import.meta.url);
-const CONNECTIONS = [1, 4, 64];
+/** Few enough that each has a request in every turn, even over one connection. */
+const BUSY_VISITORS = 250;
 
-interface Slice {
-  readonly contender: string;
-  readonly connections: number;
-  readonly perSecond: number;
-  readonly perCall: number;
-  readonly serverUs: number;
-  readonly redisUs: number;
+/** A server of Tidegate, and its peer. */
+interface Pair {
+  readonly name: string;
+  readonly ours: string;
+  readonly other: string;
+  readonly setup: ServerSetup;
 }
 
-const describeLoad = (connections: number) =>
-  connections === 1 ? "1 connection" : `${connections} connections`;
-const titleOf = (framework: string, connections: number) =>
-  `${framework} on Redis, ${describeLoad(connections)}`;
+const CENTRAL: ServerSetup = {
+  coordination: "central",
+  isDistant: false,
+  connections: [1, 4, 64],
+  openVisitors: () => createRotation(BUSY_VISITORS),
+};
+const HYBRID: ServerSetup = {
+  coordination: "hybrid",
+  isDistant: false,
+  connections: [1, 64],
+  openVisitors: replayTrace,
+};
+
+const CENTRAL_PAIRS = pairsOf("on Redis", CENTRAL);
+const HYBRID_PAIRS = [
+  ...pairsOf("under hybrid, Redis on the same machine", HYBRID),
+  ...pairsOf("under hybrid, Redis 1 ms away", { ...HYBRID, isDistant: true }),
+];
 
 export const serversBenchmark: Benchmark = {
   name: "servers",
-  async *run(effort) {
-    for (const [framework, { ours, other }] of Object.entries(FRAMEWORKS)) {
-      const slices = await measure([ours, other], effort);
-      for (const connections of CONNECTIONS) {
-        const ofLoad = slices.filter((slice) => slice.connections === connections);
-        yield {
-          title: titleOf(framework, connections),
-          how: "",
-          measurements: [ours, other].map((contender) => summarize(contender, ofLoad)),
-          comparator: other,
-        };
-      }
-    }
-  },
-  answer: (sections) => [answerServers(sections)],
+  page: PAGE,
+  run: (effort) => measurePairs(CENTRAL_PAIRS, planRounds(2, effort)),
+  answer: (sections) => [
+    answerPairs(CENTRAL_PAIRS, sections, {
+      question: "How fast is a whole server on Redis?",
+      name: "redis-servers",
+      before:
+        `A server with one route gets requests from ${BUSY_VISITORS} busy visitors behind a proxy. Tidegate sends ` +
+        "concurrent checks to Redis in one call, so it gains with the number of busy connections. Most servers " +
+        "have only a few.",
+      after: "Redis is on the same machine. A network adds the same round trip to both.",
+    }),
+  ],
 };
 
-async function measure(names: readonly string[], effort: Effort): Promise<Slice[]> {
-  const { sliceMs, warmUpRounds, rounds, starts } = planRounds(names.length, effort);
-  for (const name of names) {
-    const redis = await startRedis();
-    await verifyContender(name, FILE, [name, redis.url]).finally(() => redis.stop());
-  }
+export const hybridServersBenchmark: Benchmark = {
+  name: "hybrid-servers",
+  page: PAGE,
+  run: (effort) => measurePairs(HYBRID_PAIRS, planHybridRounds(effort)),
+  answer: (sections) => [
+    answerPairs(HYBRID_PAIRS, sections, {
+      question: "How fast is a whole server under hybrid?",
+      name: "hybrid-servers",
+      before:
+        'With `coordination: "hybrid"`, most requests do not wait for Redis. Here the real visitors have a limit ' +
+        `of ${EVERYDAY_LIMIT} a minute, and come as fast as the server answers.`,
+      after:
+        "The peers ask Redis for each request and count exactly, whereas `hybrid` [is approximate]" +
+        "(coordination.md#the-price). With more servers, each has less credit, and so asks Redis more often.",
+    }),
+  ],
+};
 
-  const slices: Slice[] = [];
-  for (let start = 0; start < starts; start += 1) {
-    await using cleanUps = new AsyncDisposableStack();
-    const loads = [];
-    for (const name of names) loads.push(await openLoad(name, cleanUps));
+function pairsOf(situation: string, setup: ServerSetup): Pair[] {
+  return Object.entries(FRAMEWORKS).map(([framework, contenders]) => {
+    return { name: `${framework} server ${situation}`, ...contenders, setup };
+  });
+}
 
-    // The warm-up has all loads, because each takes other paths through the code.
-    for (let round = 0; round < warmUpRounds; round += 1) {
-      for (const load of loads) await load(CONNECTIONS[round % CONNECTIONS.length]!, sliceMs);
+function describeLoad(connections: number): string {
+  return connections === 1 ? "1 connection" : `${connections} connections`;
+}
+
+function titleOf({ name }: Pair, connections: number): string {
+  return `${name}, ${describeLoad(connections)}`;
+}
+
+async function* measurePairs(pairs: readonly Pair[], plan: RoundPlan): AsyncIterable<Section> {
+  for (const pair of pairs) {
+    const names = [pair.ours, pair.other];
+    const slices = await measureServers(names, pair.setup, plan);
+    for (const connections of pair.setup.connections) {
+      yield {
+        title: titleOf(pair, connections),
+        how: "",
+        measurements: names.map((contender) => summarize(slices, contender, connections)),
+        comparator: pair.other,
+      };
     }
-    for (let round = 0; round < rounds; round += 1) {
-      for (const connections of CONNECTIONS) {
-        for (const load of loads) slices.push(await load(connections, sliceMs));
-      }
-    }
   }
-  return slices;
 }
 
-/** Starts a server with a Redis of its own. The returned function keeps some connections to it busy for a time. */
-async function openLoad(contender: string, cleanUps: AsyncDisposableStack) {
-  const redis = await startRedis();
-  cleanUps.defer(() => redis.stop());
-  const server = await startContender(contender, FILE, [contender, redis.url]);
-  cleanUps.defer(server.stop);
-  const { pid, port } = await server.measure();
-  const visitors = cleanUps.use(await Visitors.connect(port!, Math.max(...CONNECTIONS)));
-
-  return async (connections: number, durationMs: number): Promise<Slice> => {
-    const readRedisUse = await beginAccount(redis.client);
-    const readServerUs = startCpuMeter([pid!]);
-    const startMs = performance.now();
-    const requests = await visitors.send(connections, durationMs);
-    const perSecond = (1_000 * requests) / (performance.now() - startMs);
-    const serverUs = readServerUs() / requests;
-    const { calls, cpuUs } = await readRedisUse();
-
-    // This throws if the server has warned of an outage.
-    await server.measure();
-    const perCall = requests / calls;
-    if (perCall > connections) throw new Error(`${contender} did not ask Redis for each request`);
-    return { contender, connections, perSecond, perCall, serverUs, redisUs: cpuUs / requests };
-  };
-}
-
-function summarize(contender: string, slices: readonly Slice[]): Measurement {
-  const own = slices.filter((slice) => slice.contender === contender);
-  const medianOf = (field: "perCall" | "serverUs" | "redisUs") =>
-    median(own.map((slice) => slice[field]));
-  const columns: Column[] = [
-    { title: "checks per script call", unit: "commands", value: medianOf("perCall") },
-    { title: "server CPU per request", unit: "µs", value: medianOf("serverUs") },
-    { title: "Redis CPU per request", unit: "µs", value: medianOf("redisUs") },
-  ];
-  return { contender, unit: "per second", values: own.map(({ perSecond }) => perSecond), columns };
-}
-
-function answerServers(sections: readonly Section[]): Answer {
-  const frameworks = Object.entries(FRAMEWORKS).map(([framework, { ours, other }]) => {
-    const comparisons = CONNECTIONS.map((connections) => {
-      const work = titleOf(framework, connections);
+/** The prose has the sentences `before` and `after` the table. */
+function answerPairs(
+  pairs: readonly Pair[],
+  sections: readonly Section[],
+  prose: { question: string; name: string; before: string; after: string },
+): Answer {
+  const results = pairs.map((pair) => {
+    const { name, ours, other, setup } = pair;
+    const comparisons = setup.connections.map((connections) => {
+      const work = titleOf(pair, connections);
       const section = sections.find(({ title }) => title === work)!;
-      const headline = { setting: `${framework} server on Redis`, load: describeLoad(connections) };
+      const headline = { setting: name, load: describeLoad(connections) };
       return { work, other, ratio: ratio(section, ours, other), headline };
     });
     const cells = comparisons.map((one) => showGain(one.ratio, "as many"));
-    return { comparisons, row: `| ${framework}, beside ${other} | ${cells.join(" | ")} |` };
+    return { comparisons, row: `| ${name} | ${other} | ${cells.join(" | ")} |` };
   });
+
+  const head = ["server", "beside", ...pairs[0]!.setup.connections.map(describeLoad)];
   return {
-    question: "How fast is a whole server on Redis?",
+    question: prose.question,
     text:
-      `A server with one route gets requests from ${VISITORS} visitors behind a proxy. Tidegate sends concurrent ` +
-      "checks to Redis in one call, so it gains with the number of busy connections. Most servers have only a " +
-      "few. Compared with the usual limiter, the server answers this many requests a second:\n\n" +
-      `| server | ${CONNECTIONS.map(describeLoad).join(" | ")} |\n|---|---|---|---|\n` +
-      `${frameworks.map(({ row }) => row).join("\n")}\n\n` +
-      "Redis is on the same machine. A network adds the same round trip to both.",
-    name: "redis-servers",
+      `${prose.before} Compared with the usual limiter, the server answers this many requests a second:\n\n` +
+      `| ${head.join(" | ")} |\n|${"---|".repeat(head.length)}\n` +
+      `${results.map(({ row }) => row).join("\n")}\n\n${prose.after}`,
+    name: prose.name,
     chart: {
       title: "Requests a second ÷ the usual limiter",
       hint: "further right is better; logarithmic scale",
-      groups: frameworks.map(({ comparisons }) =>
+      groups: results.map(({ comparisons }) =>
         comparisons.map((one) => ratioBar(one.work, one.ratio)),
       ),
       isRatios: true,
     },
     section: sections[0]!,
-    comparisons: frameworks.flatMap(({ comparisons }) => comparisons),
+    comparisons: results.flatMap(({ comparisons }) => comparisons),
   };
 }

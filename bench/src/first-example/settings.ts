@@ -12,6 +12,14 @@ export const FRAMEWORKS = {
   Fastify: { ours: "tidegate/fastify", other: "@fastify/rate-limit" },
 } as const;
 
+/** The page in docs/measurements with the first example's tables. */
+export const PAGE = "first-example.md";
+
+export const BEHIND_PROXY = "behind a proxy";
+
+/** The limit for a minute in the README, under which real visitors are measured. */
+export const EVERYDAY_LIMIT = 100;
+
 /** No load reaches this limit. */
 export const AMPLE = 1_000_000_000;
 

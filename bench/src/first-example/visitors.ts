@@ -3,31 +3,31 @@
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { addressOf, createRotation } from "./settings.ts";
+import { addressOf } from "./settings.ts";
 
-/** Few enough that each has a request in every turn, even over one connection. */
-export const VISITORS = 250;
-
-const REQUESTS = Array.from({ length: VISITORS }, (_, visitor) =>
-  Buffer.from(
-    `GET / HTTP/1.1\r\nHost: shop.example\r\nX-Forwarded-For: ${addressOf(visitor)}\r\n\r\n`,
-  ),
-);
+function requestOf(visitor: number): string {
+  return `GET / HTTP/1.1\r\nHost: shop.example\r\nX-Forwarded-For: ${addressOf(visitor)}\r\n\r\n`;
+}
 
 export class Visitors implements Disposable {
   readonly #sockets: readonly Socket[];
-  readonly #nextVisitor = createRotation(VISITORS);
+  readonly #nextVisitor: () => number;
 
-  private constructor(sockets: readonly Socket[]) {
+  private constructor(sockets: readonly Socket[], nextVisitor: () => number) {
     this.#sockets = sockets;
+    this.#nextVisitor = nextVisitor;
   }
 
-  static async connect(port: number, connections: number): Promise<Visitors> {
+  static async connect(
+    port: number,
+    connections: number,
+    nextVisitor: () => number,
+  ): Promise<Visitors> {
     const sockets = Array.from({ length: connections }, () =>
       connect({ port, host: "127.0.0.1", noDelay: true }).setEncoding("latin1"),
     );
     await Promise.all(sockets.map((socket) => once(socket, "connect")));
-    return new Visitors(sockets);
+    return new Visitors(sockets, nextVisitor);
   }
 
   /** Keeps some connections busy for a time. Returns the number of requests. @throws unless all were allowed. */
@@ -45,7 +45,7 @@ export class Visitors implements Disposable {
   #sendUntil(socket: Socket, endMs: number): Promise<number> {
     const { promise, resolve, reject } = Promise.withResolvers<number>();
     let answered = 0;
-    const sendNext = () => socket.write(REQUESTS[this.#nextVisitor()]!);
+    const sendNext = () => socket.write(requestOf(this.#nextVisitor()), "latin1");
     // These short responses arrive in one piece.
     const onResponse = (response: string) => {
       answered += 1;

@@ -8,7 +8,7 @@ import { patient } from "tidegate-test-support/patient-policies";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { extendTimeouts } from "tidegate-test-support/timeouts";
 import type { Answer, Benchmark } from "../benchmark.ts";
-import { FLEXIBLE } from "../first-example/settings.ts";
+import { FLEXIBLE, PAGE } from "../first-example/settings.ts";
 import { barOf, showCost } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { requireAllowed, TRIAL_LIMIT, verifyLimiter, wasAllowed } from "../verify.ts";
@@ -27,6 +27,7 @@ const GROUPS = [
 
 export const instructionsBenchmark: Benchmark = {
   name: "instructions",
+  page: PAGE,
   async *run() {
     await verifyContenders();
 
@@ -50,7 +51,13 @@ export const instructionsBenchmark: Benchmark = {
             title: "thousands of instructions for a lone check on a busy sliding window",
             contender: BUSY,
             column: ALONE,
-            atMost: 85,
+            atMost: 82,
+          },
+          {
+            title: "thousands of instructions for each of 16 checks on busy sliding windows",
+            contender: BUSY,
+            column: AT_ONCE,
+            atMost: 37,
           },
           {
             title: "thousands of instructions for an allowed check with blockFor",

@@ -1,4 +1,4 @@
-// The figures at the top of README.md: the first example, beside the first example of each peer.
+// The figures in README.md: the first example, beside the first example of each peer.
 
 import type { Answer } from "../benchmark.ts";
 import { show } from "../report/figures.ts";
@@ -16,8 +16,8 @@ export function headline(answers: readonly Answer[]): string {
     },
   );
   return [
-    "**Speed.** The first example below is a sliding window, and those of the other limiters are fixed windows. " +
-      "Below 1 ×, Tidegate is slower. See [all results](docs/benchmarks.md), and " +
+    "The first example above is a sliding window, and those of the other limiters are fixed windows. *Real visitors* " +
+      "send a few requests and go. Below 1 ×, Tidegate is slower. See [all results](docs/benchmarks.md), and " +
       "[where others are ahead](docs/coming-from/README.md#where-tidegate-is-behind).",
     "",
     "| first example | beside | Tidegate's speed |",

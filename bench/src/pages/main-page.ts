@@ -1,23 +1,25 @@
-// The text of docs/benchmarks.md. Words such as "ahead" follow from the figures.
+// The text of a part of docs/benchmarks.md. Words such as "ahead" follow from the figures.
 
 import type { Answer, Comparison, Run } from "../benchmark.ts";
 import { type Chart, describeChart } from "../report/chart.ts";
 import { NOISE, ratioBar, show } from "../report/figures.ts";
 import { anchorOf } from "../report/markdown.ts";
-import type { Section } from "../report/section.ts";
-import { summarizePromises } from "./promises-page.ts";
 
 /** An answer, and the page in docs/measurements that has its table. */
-type PlacedAnswer = Answer & { readonly page: string };
+export type PlacedAnswer = Answer & { readonly page: string };
 
-/** Returns the page. */
-export function mainPage(
-  { day, commit, machine, command }: Run,
-  answers: readonly PlacedAnswer[],
-  sections: readonly Section[],
+/**
+ * Returns the chart of all comparisons, a summary of it, and the origin of the figures.
+ * @param folder the folder of the part's charts, in docs/pictures.
+ * @param moreItems further items of the summary.
+ */
+export function summarizePart(
+  { day, commit, machine, command }: Omit<Run, "sections">,
+  comparisons: readonly Comparison[],
+  folder: string,
+  moreItems: readonly string[],
 ): string {
-  const { leading, others } = comparisonsOf(answers);
-  const all = [...leading, ...others];
+  const all = groupComparisons(comparisons).flat();
   const line = (word: string, isIn: (ratio: number) => boolean) => {
     const some = all.filter(({ ratio }) => isIn(ratio)).map(describe);
     return some.length === 0 ? [] : [`- It is **${word}** in ${some.length}:`, ...some];
@@ -27,50 +29,41 @@ export function mainPage(
       "comparisons.",
     ...line(`level, within ${100 * NOISE} %`, (ratio) => ratio >= 1 - NOISE && ratio <= 1 + NOISE),
     ...line("behind", (ratio) => ratio < 1 - NOISE),
-    summarizePromises(sections, "measurements/promises.md"),
+    ...moreItems,
   ];
-  const blocks = [
-    "# Benchmarks",
-    "How fast is Tidegate beside other rate limiters, and how well does it keep a limit? The first chart divides " +
-      "Tidegate's result by that of another limiter. Above 1 ×, Tidegate is better, and below 1 ×, it is worse.",
-    "Its upper group measures the [first example](../README.md#a-first-limit), `{ limit, window }`, beside the " +
-      "first example of each other limiter. Ours is a sliding window, and theirs are fixed windows. Each check " +
-      "has a new key string, and the keys have been busy for a whole window.",
-    picture(ratiosChart(answers), "ratios"),
+  return [
+    picture(ratiosChart(comparisons), `${folder}/ratios`),
     summary.join("\n"),
-    `This page is written from one run of \`${command}\` on ${day}, at commit ${commit}: ${machine}.`,
-    "All processes share that machine, so trust the ratios more than the rates. Contenders run in turn, over several " +
-      "rounds. Each ratio is the median over those rounds, so it can differ from the ratio of two bars.",
-    "Ratios vary with the machine and the version of Node: between 0.8 and 1.3 ×, one run does not show which " +
-      "limiter is faster.",
-    ...answers.flatMap(({ question, text, name, chart, section, page }) => [
-      `## ${question}`,
-      `${text} [Details](measurements/${page}#${anchorOf(section.title)}).`,
-      picture(chart, `benchmarks/${name}`),
-    ]),
-  ];
-  return `${blocks.join("\n\n")}\n`;
+    `This part is written from one run of \`${command}\` on ${day}, at commit ${commit}: ${machine}.`,
+  ].join("\n\n");
 }
 
-/** Returns the chart of all comparisons: the leading ones, and then the others from the best on. */
-export function ratiosChart(answers: readonly Answer[]): Chart {
-  const { leading, others } = comparisonsOf(answers);
+/** Returns a question with its answer and its chart. */
+export function formatAnswer(answer: PlacedAnswer, folder: string): string {
+  const { question, text, name, chart, section, page } = answer;
+  return [
+    `### ${question}`,
+    `${text} [Details](measurements/${page}#${anchorOf(section.title)}).`,
+    picture(chart, `${folder}/${name}`),
+  ].join("\n\n");
+}
+
+export function ratiosChart(comparisons: readonly Comparison[]): Chart {
   return {
     title: "Tidegate ÷ others",
     hint: "speed, unless stated; further right is better; logarithmic scale",
-    groups: [leading, others].map((group) => {
+    groups: groupComparisons(comparisons).map((group) => {
       return group.map(({ work, other, ratio }) => ratioBar(`${work} ÷ ${other}`, ratio));
     }),
     isRatios: true,
   };
 }
 
-function comparisonsOf(answers: readonly Answer[]) {
-  const all = answers.flatMap(({ comparisons = [] }) => comparisons);
-  return {
-    leading: all.filter(({ headline }) => headline),
-    others: all.filter(({ headline }) => !headline).sort((a, b) => b.ratio - a.ratio),
-  };
+/** Returns the comparisons of the README, if there are any, and then the others from the best on. */
+function groupComparisons(all: readonly Comparison[]): Comparison[][] {
+  const leading = all.filter(({ headline }) => headline);
+  const others = all.filter(({ headline }) => !headline).sort((a, b) => b.ratio - a.ratio);
+  return [leading, others].filter((group) => group.length > 0);
 }
 
 function describe({ work, other, ratio }: Comparison): string {

@@ -12,12 +12,6 @@ const PROMISES: Readonly<Record<string, { title: string; text: string }>> = {
       "Two services with `central` get a flood for one key, and must allow exactly the limit. For a token " +
       "bucket, that is its capacity plus its refill during [the test](tables.md#exactness).",
   },
-  instructions: {
-    title: "A check costs Redis little",
-    text:
-      "That must also hold for a busy sliding window, and for the allowed checks under `blockFor`. Compare them " +
-      "with [other checks](tables.md#instructions-of-redis).",
-  },
   broadcast: {
     title: "A large burst of checks is served",
     text: "An application checks 100,000 recipients of a message at once. See [the test](tables.md#a-broadcast).",
@@ -95,6 +89,7 @@ export function promisesPage({ sections }: Run, origin: string): string {
     "Ratios to other limiters vary between runs, so a ratio that is less than a tenth above its target counts as " +
       "narrowly missed.",
     `The *ideal* is one exact limiter that receives every request. All figures are ${origin}.`,
+    "The targets for [Redis' instructions](first-example.md#instructions-of-redis) stand beside their table.",
   ];
 
   for (const name of new Set([...Object.keys(PROMISES), ...Object.keys(sections)])) {

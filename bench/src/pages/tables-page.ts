@@ -1,11 +1,9 @@
 // The text of docs/measurements/tables.md: an introduction, the contents, and the tables in groups.
 
 import type { Benchmark, Run } from "../benchmark.ts";
-import { WINDOW_MS } from "../first-example/settings.ts";
 import { anchorOf, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
 
 const INTRODUCTION = [
-  "These figures are from the same run as the [benchmarks](../benchmarks.md), which name the machine.",
   "## How to read a table",
   "Each row is a *contender*, which runs in a process of its own. Unless a caption says otherwise, the " +
     "limits are so high that no check is denied.",
@@ -25,30 +23,9 @@ const LEGEND = [
 /** The parts of the page. Each has the tables of some benchmarks, and a text that applies to all of them. */
 const GROUPS = [
   {
-    title: "The first example in memory",
-    benchmarks: ["memory", "middleware"],
-    text:
-      "Tidegate has a sliding window with its default settings, and the others their fixed windows. A window " +
-      `lasts ${WINDOW_MS / 1_000} s, so that the warm-up fills it, and each check has a new key string. The ` +
-      "middlewares use their default keys and headers: Tidegate sends two `RateLimit` fields, and the others " +
-      "three `X-RateLimit` fields.\n\nTidegate is slower than shown here if you use `skip`, a list of " +
-      "policies, a policy function or an async key, because those need promises.",
-  },
-  {
-    title: "The first example on Redis",
-    benchmarks: ["servers"],
-    text:
-      "The requests a second that a whole server answers, if Redis checks each of them. More is better. The " +
-      "settings are as above, but Tidegate has a `timeout` of one second, and express-rate-limit uses " +
-      "rate-limit-redis. Each connection has one request in flight. The load generator is a Node process, " +
-      "which shares the machine with the server and Redis.",
-  },
-  {
     title: "The library with Redis",
-    benchmarks: ["central", "instructions", "broadcast"],
-    text:
-      "Checks that run at the same time share one call to Redis, so Tidegate's speed depends on how many are " +
-      "in flight. On a Cluster, each key needs a call of its own.",
+    benchmarks: ["broadcast"],
+    text: "Checks that run at the same time share one call to Redis.",
   },
   {
     title: "A limit shared by two processes",
@@ -70,8 +47,8 @@ const GROUPS = [
   },
   {
     title: "Memory use",
-    benchmarks: ["size", "heap"],
-    text: "To estimate your memory use, multiply the bytes of a key by the number of your active keys.",
+    benchmarks: ["heap"],
+    text: "For the counts, see the [bytes per key](first-example.md#bytes-per-key-in-memory).",
   },
 ];
 
@@ -85,7 +62,7 @@ export function requireGroups(benchmarks: readonly Benchmark[]): void {
 }
 
 /** Returns the page. */
-export function tablesPage(run: Run): string {
+export function tablesPage(run: Run, origin: string): string {
   const link = (title: string) => `[${title}](#${anchorOf(title)})`;
   const contents: string[] = [];
   const body: string[] = [];
@@ -101,6 +78,7 @@ export function tablesPage(run: Run): string {
 
   const blocks = [
     "# Speed and size, measured",
+    `These figures are ${origin}, which name the machine. [The first example](first-example.md) has its own page.`,
     ...INTRODUCTION,
     LEGEND.join("\n"),
     "## Contents",

@@ -1,54 +1,61 @@
-// Writes the pages and charts of one whole run.
+// Writes the pages and charts of a run. docs/benchmarks.md has two parts: the first example, and everything else. Each
+// names its own run, so that the first example can be measured again without the rest.
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Benchmark, Run } from "../benchmark.ts";
+import { EVERYTHING_ELSE, FIRST_EXAMPLE } from "../benchmarks.ts";
 import { drawChart } from "../report/chart.ts";
 import { foldVerdicts, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
 import { replacePart } from "../report/page.ts";
 import type { Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
 import { headline } from "./headline.ts";
-import { mainPage, ratiosChart } from "./main-page.ts";
-import { promisesPage } from "./promises-page.ts";
+import { formatAnswer, type PlacedAnswer, ratiosChart, summarizePart } from "./main-page.ts";
+import { promisesPage, summarizePromises } from "./promises-page.ts";
 import { requireGroups, tablesPage } from "./tables-page.ts";
 
-const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
+const MAIN_PAGE = "docs/benchmarks.md";
+/** Each names the place of a part in the main page, and the folder of its charts. */
+const FIRST_PART = "first-example";
+const SECOND_PART = "benchmarks";
 
 /** Checks that the handwritten pages have their places, before a run takes its time. @throws if one is missing. */
 export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
   requireGroups(benchmarks);
   withPart(root, "README.md", "headline", "");
+  for (const part of [FIRST_PART, SECOND_PART]) withPart(root, MAIN_PAGE, part, "");
   for (const { name, page } of benchmarks) {
     if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
   }
 }
 
-/** Writes all pages and charts below `root`. */
-export function writePages(root: string, benchmarks: readonly Benchmark[], run: Run): void {
-  const sectionsOf = ({ name }: Benchmark) => run.sections[name]!;
-  const answers = benchmarks.flatMap((benchmark) => {
-    const page = benchmark.page ?? "tables.md";
-    return (benchmark.answer?.(sectionsOf(benchmark)) ?? []).map((one) => ({ ...one, page }));
-  });
-  const sections = benchmarks.flatMap(sectionsOf);
-  write(root, "docs/benchmarks.md", wrapProse(mainPage(run, answers, sections)));
+/** Writes the first example's part of the main page below `root`, its tables, and the figures of the README. */
+export function writeFirstExample(root: string, run: Run): void {
+  const answers = collectAnswers(FIRST_EXAMPLE, run);
+  writePart(root, FIRST_PART, run, answers, []);
   write(root, "README.md", withPart(root, "README.md", "headline", headline(answers)));
-  write(root, "docs/pictures/ratios.svg", drawChart(ratiosChart(answers)));
-  rmSync(join(root, "docs/pictures/benchmarks"), { recursive: true, force: true });
-  for (const { name, chart } of answers) {
-    write(root, `docs/pictures/benchmarks/${name}.svg`, drawChart(chart));
+
+  // The page of these tables names their run once.
+  for (const benchmark of FIRST_EXAMPLE) {
+    writeTables(root, benchmark, "", run.sections[benchmark.name]!);
   }
-  write(root, "docs/measurements/promises.md", wrapProse(promisesPage(run, SAME_RUN)));
-  write(root, "docs/measurements/tables.md", wrapProse(tablesPage(run)));
-  for (const benchmark of benchmarks.filter(({ page }) => page !== undefined)) {
-    writeTables(
-      root,
-      benchmark,
-      `These tables are ${SAME_RUN}.`,
-      sectionsOf(benchmark),
-      linkToVerdicts,
-    );
+}
+
+/** Writes the other part of the main page below `root`, and its tables. */
+export function writeEverythingElse(root: string, wholeRun: Run): void {
+  const entries = EVERYTHING_ELSE.map(({ name }) => [name, wholeRun.sections[name]!] as const);
+  const run = { ...wholeRun, sections: Object.fromEntries(entries) };
+  const sections = Object.values(run.sections).flat();
+  const promises = summarizePromises(sections, "measurements/promises.md");
+  writePart(root, SECOND_PART, run, collectAnswers(EVERYTHING_ELSE, run), [promises]);
+
+  const origin = "from the same run as the [benchmarks](../benchmarks.md#everything-else)";
+  write(root, "docs/measurements/promises.md", wrapProse(promisesPage(run, origin)));
+  write(root, "docs/measurements/tables.md", wrapProse(tablesPage(run, origin)));
+  for (const benchmark of EVERYTHING_ELSE.filter(({ page }) => page !== undefined)) {
+    const tables = run.sections[benchmark.name]!;
+    writeTables(root, benchmark, `These tables are ${origin}.`, tables, linkToVerdicts);
   }
 }
 
@@ -62,8 +69,35 @@ export function writeTables(
 ): void {
   const path = `docs/measurements/${page}`;
   const tables = sections.map((section) => sectionToMarkdown(section, formatVerdicts));
-  const text = [origin, ...tables].join("\n\n");
+  const text = [origin, ...tables].join("\n\n").trimStart();
   write(root, path, withPart(root, path, name, text));
+}
+
+function collectAnswers(benchmarks: readonly Benchmark[], run: Run): PlacedAnswer[] {
+  return benchmarks.flatMap(({ name, page = "tables.md", answer }) => {
+    return (answer?.(run.sections[name]!) ?? []).map((one) => ({ ...one, page }));
+  });
+}
+
+function writePart(
+  root: string,
+  part: string,
+  run: Run,
+  answers: readonly PlacedAnswer[],
+  moreItems: readonly string[],
+): void {
+  const comparisons = answers.flatMap((answer) => answer.comparisons ?? []);
+  const blocks = [
+    summarizePart(run, comparisons, part, moreItems),
+    ...answers.map((answer) => formatAnswer(answer, part)),
+  ];
+  write(root, MAIN_PAGE, withPart(root, MAIN_PAGE, part, blocks.join("\n\n")));
+
+  const folder = `docs/pictures/${part}`;
+  rmSync(join(root, folder), { recursive: true, force: true });
+  for (const { name, chart } of [{ name: "ratios", chart: ratiosChart(comparisons) }, ...answers]) {
+    write(root, `${folder}/${name}.svg`, drawChart(chart));
+  }
 }
 
 function withPart(root: string, path: string, name: string, text: string): string {

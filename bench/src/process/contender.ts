@@ -2,6 +2,7 @@
 // requests one measurement at a time, so they never run at once.
 
 import { type ChildProcess, fork } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { TRIAL_VARIABLE } from "./trial.ts";
 
@@ -72,9 +73,14 @@ async function interleave(
   contenders: readonly Contender[],
   rounds: number,
   request: Readonly<Record<string, unknown>>,
+  roundMs: number,
 ): Promise<Record<string, number>[][]> {
   const results = contenders.map((): Record<string, number>[] => []);
+  const startMs = performance.now();
   for (let round = 0; round < rounds; round += 1) {
+    const earlyMs = startMs + round * roundMs - performance.now();
+    if (earlyMs > 0) await sleep(earlyMs);
+
     for (const [index, contender] of contenders.entries()) {
       results[index]!.push(await contender.measure(request));
     }
@@ -94,9 +100,11 @@ export async function measureInTurn(options: {
   readonly warmUpRounds?: number;
   /** How often all this is done, each time with new processes. Default: 1. */
   readonly starts?: number;
+  /** The time from the start of one round to that of the next, if the contenders are fast enough. Default: 0. */
+  readonly roundMs?: number;
   readonly request: Readonly<Record<string, unknown>>;
 }): Promise<Record<string, number>[][]> {
-  const { file, names, args, rounds, warmUpRounds = 2, starts = 1, request } = options;
+  const { file, names, args, rounds, warmUpRounds = 2, starts = 1, roundMs = 0, request } = options;
   for (const name of names) await verifyContender(name, file, [name, ...args]);
 
   const results = names.map((): Record<string, number>[] => []);
@@ -104,8 +112,8 @@ export async function measureInTurn(options: {
     const contenders: Contender[] = [];
     try {
       for (const name of names) contenders.push(await startContender(name, file, [name, ...args]));
-      await interleave(contenders, warmUpRounds, request);
-      const measured = await interleave(contenders, rounds, request);
+      await interleave(contenders, warmUpRounds, request, roundMs);
+      const measured = await interleave(contenders, rounds, request, roundMs);
       for (const [index, own] of measured.entries()) results[index]!.push(...own);
     } finally {
       await Promise.all(contenders.map((contender) => contender.stop()));

@@ -2,7 +2,7 @@
 
 import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
-import { FLEXIBLE } from "../first-example/settings.ts";
+import { FLEXIBLE, PAGE } from "../first-example/settings.ts";
 import { startContender } from "../process/contender.ts";
 import { barOf, count, showGain } from "../report/figures.ts";
 import { type Measurement, ratio } from "../report/section.ts";
@@ -17,6 +17,7 @@ const EACH_MORE = "each further entry";
 
 export const sizeBenchmark: Benchmark = {
   name: "size",
+  page: PAGE,
   async *run() {
     const redis = await startRedis();
     try {
