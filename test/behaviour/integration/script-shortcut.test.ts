@@ -54,11 +54,17 @@ function checkAlone(cost: number, policy: Call["policy"] = "usual"): Tick {
   return { passUs: 1_000, calls: [{ kind: "check", policy, key: "a", cost }] };
 }
 
+function checkUnits(passUs: number, count: number): Tick {
+  return { passUs, calls: Array.from({ length: count }, () => checkAlone(1).calls[0]!) };
+}
+
 /** Limits with histories that are rarely drawn. */
 const EXAMPLES: [number, Tick[]][] = [
   // The last unit is taken while the oldest span has only one step, which is at its end.
   [100, [checkAlone(1), checkAlone(5), checkAlone(94)]],
   [100, [checkAlone(1, "twoLimits")]],
+  // The only wide span expires, and several checks join the newest.
+  [10 * HUGE_COST, [checkAlone(HUGE_COST), checkUnits(WINDOW_US - 1, 1), checkUnits(1, 5)]],
 ];
 
 function createPolicies(limit: number): Record<Call["policy"], Policy> {

@@ -77,8 +77,9 @@ local function readValue(state, stored, units)
     return false
   end
 
+  -- A key with wide spans can return to narrow ones between two checks, so its checks cannot be taken at once.
   local before = StoredSpans.readSummary(state, stored, #stored)
-  return before == #head and state.last < now and string.find(stored, head, 1, true) == 1
+  return before == #head and KeySpans.isNarrow(state) and state.last < now and string.find(stored, head, 1, true) == 1
 end
 
 -- Like the algorithm's advance(), but it leaves the expired spans in `stored`, and moves `state.olderAt` past them.
