@@ -168,6 +168,8 @@ function UsualChecks.tryRun(position, firstCost, costList)
   local units = sumCosts(firstCost, costList)
 
   -- The older spans that still count are the bytes of `stored` from `olderAt` up to `summaryAt`.
+  -- A state has both numbered and named fields. One constructor makes room for all, so the table need not grow.
+  -- selene: allow(mixed_table)
   local state = { 0, 0, 0, expired = 0, oldestAt = now, olderAt = 0, summaryAt = 0 }
   KeySpans.clear(state)
   if stored then
