@@ -34,8 +34,8 @@ function openStore(policy: Policy, clock: Clock, maxBytes: number, { hasShortcut
   const counts = { usual: 0 };
 
   const takeUsualUnit = table.takeUsualUnit.bind(table);
-  table.takeUsualUnit = (slot, now) => {
-    const remaining = hasShortcut ? takeUsualUnit(slot, now) : UNUSUAL;
+  table.takeUsualUnit = (slot, limits, now) => {
+    const remaining = hasShortcut ? takeUsualUnit(slot, limits, now) : UNUSUAL;
     if (remaining !== UNUSUAL) counts.usual += 1;
     return remaining;
   };
@@ -88,7 +88,12 @@ function drawPauseUs(random: SeededRandom, usualTicks: number): number {
 function compareHistory(random: SeededRandom): number {
   const limit = random.pick([2, 20, 21, 40, 100, 1_000_000]);
   const policy = createWindowPolicy(limit, { shadow: random.below(8) === 0 });
-  const otherPolicies = [policy, { ...policy, choice: "pro" }, createWindowPolicy(2 * limit)];
+  const otherPolicies = [
+    policy,
+    { ...policy, choice: "pro" },
+    createWindowPolicy(2 * limit),
+    createWindowPolicy(limit, { blockFor: "200ms" }),
+  ];
   const maxBytes = random.pick([700, 1_500, 1_000_000]);
   const keyCount = random.pick([1, 2, 8]);
   const usualTicks = random.pick([1, 3, 10, 40]);
@@ -99,8 +104,7 @@ function compareHistory(random: SeededRandom): number {
   for (let step = 0; step < STEPS; step += 1) {
     const pauseUs = drawPauseUs(random, usualTicks);
     const part: Part = {
-      // Other limits and plans come late, because they end the shortcut for good.
-      policy: step < 0.9 * STEPS ? policy : random.pick(otherPolicies),
+      policy: random.below(20) === 0 ? random.pick(otherPolicies) : policy,
       key: `key${Math.min(random.below(keyCount), random.below(keyCount))}`,
       cost: random.below(12) === 0 ? random.pick([0, 2, 5, Math.ceil(limit / 2), limit]) : 1,
     };
@@ -130,6 +134,16 @@ test("every request of a busy key takes the shortcut", () => {
   counts.usual = 0;
   for (let tick = 0; tick < ticks; tick += 1) compareAfter(TICK_US, check(request));
   assert.equal(counts.usual, ticks);
+});
+
+test("another key's plan or limits leave the shortcut on", () => {
+  const { compareAfter, counts } = openPair(request.policy);
+  compareAfter(0, check(request));
+  compareAfter(0, check({ ...request, key: "b", policy: { ...request.policy, choice: "pro" } }));
+  compareAfter(0, check({ ...request, key: "c", policy: createWindowPolicy(5) }));
+
+  for (let count = 0; count < 10; count += 1) compareAfter(1, check(request));
+  assert.equal(counts.usual, 10);
 });
 
 test("both agree on a burst that uses up the limit within one span", () => {
