@@ -4,7 +4,7 @@ import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barOf, ratioBar, showGain } from "../report/figures.ts";
 import { type Measurement, ratio, type Section } from "../report/section.ts";
-import { median } from "../report/statistics.ts";
+import { mean } from "../report/statistics.ts";
 import { FEW_KEYS, type LoadName, MANY_KEYS, REAL_VISITORS } from "./loads.ts";
 import { planRounds, planTraceRounds } from "./rounds.ts";
 import { BEHIND_PROXY, BUCKET, FLEXIBLE, FRAMEWORKS, PAGE, SLIDING } from "./settings.ts";
@@ -72,10 +72,10 @@ async function measure(
   });
 }
 
-/** A round of the trace is too short to stand for itself, so this returns the median of every 40. */
+/** A round of the trace is short, so this returns the mean of every 40. A median would omit garbage collection. */
 function mergeRounds(times: readonly number[]): number[] {
   const groups = Map.groupBy(times, (_, round) => Math.floor(round / 40));
-  return Array.from(groups.values(), median);
+  return Array.from(groups.values(), mean);
 }
 
 function answerMiddlewares(sections: readonly Section[]): Answer {
@@ -96,7 +96,8 @@ function answerMiddlewares(sections: readonly Section[]): Answer {
       `| in | beside | ${MIDDLEWARE_LOADS.join(" | ")} |\n|---|---|---|---|\n` +
       `${applications.map(({ row }) => row).join("\n")}\n\n` +
       "All of them count in memory and send their default headers. The times include writing the response, but " +
-      "not reading the request.",
+      "not reading the request. Behind a proxy, the other limiters need their framework's setting for it, and " +
+      "Tidegate needs none.",
     name: "middleware",
     chart: {
       title: "Speed of the middleware ÷ the usual limiter",

@@ -15,3 +15,7 @@ export function median(samples: readonly number[]): number {
   const middle = sorted.length >> 1;
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
+
+export function mean(samples: readonly number[]): number {
+  return samples.reduce((total, sample) => total + sample, 0) / samples.length;
+}
