@@ -15,11 +15,14 @@ import type { Reporter } from "./reporter.ts";
 import type { MeasuredTokens } from "./token-meter.ts";
 import type { Tokens } from "./tokens.ts";
 
-const NO_AUDIO_PRICE =
-  "A call included audio, which was charged at the text price. Add audioInput and audioOutput to the model's price.";
+const ADD_AUDIO_PRICES = "add audioInput and audioOutput to its price";
+/** Audio behind the id of a file shows only in the response, when it is too late to reject the call. */
+const UNFORESEEN_AUDIO = `A model reported audio, which was charged at the text price; ${ADD_AUDIO_PRICES}.`;
 
 export class CallPricing {
   readonly estimatedCost: CallCost;
+  /** False for audio without a price of its own too, because it may cost 16 times as much as text. */
+  readonly hasPrice: boolean;
 
   readonly #call: ModelCall;
   readonly #options: Pick<BudgetOptions, "prices">;
@@ -36,17 +39,20 @@ export class CallPricing {
     this.#call = call;
     this.#options = options;
     this.#reporter = reporter;
-    this.#initialPrice = this.#findPrice(completeUsage(estimate));
-    this.estimatedCost = computeCallCost(estimate, this.#initialPrice);
-  }
 
-  get hasPrice(): boolean {
-    return Boolean(this.#initialPrice);
+    const usage = completeUsage(estimate);
+    const price = this.#findPrice(usage);
+    this.#initialPrice = price;
+    this.hasPrice = price ? !lacksAudioPrice(price, usage) : false;
+    this.estimatedCost = computeCallCost(estimate, price);
   }
 
   /** For a model without a price: warns, and returns an error if the call would escape an enforced limit of money. */
   handleMissingPrice(policies: readonly PolicyDescription[]): DeniedCall | undefined {
-    const message = `The model ${show(this.#call.model)} has no price; choose another, or add it to the prices option.`;
+    const model = show(this.#call.model);
+    const message = this.#initialPrice
+      ? `The model ${model} has no price for audio; use text, or ${ADD_AUDIO_PRICES}.`
+      : `The model ${model} has no price; choose another, or add it to the prices option.`;
     const moneyPolicies = policies.filter(countsMoney);
     if (moneyPolicies.length > 0 || this.#options.prices) {
       this.#reporter.warn("TIDEGATE_NO_PRICE", message);
@@ -87,7 +93,7 @@ export class CallPricing {
     }
 
     if (price && lacksAudioPrice(price, usage)) {
-      this.#reporter.warn("TIDEGATE_NO_PRICE", NO_AUDIO_PRICE, "audio");
+      this.#reporter.warn("TIDEGATE_NO_PRICE", UNFORESEEN_AUDIO, "audio");
     }
     return computeCallCost(tokens, price);
   }

@@ -39,9 +39,9 @@ export interface Price {
   readonly cacheWrite?: number;
   /** Writes to a cache that lasts an hour or more. Default: as `cacheWrite`. */
   readonly cacheWriteLong?: number;
-  /** Sound in the prompt. Default: as `input`, with a warning. */
+  /** Sound in the prompt. Without this price, a budget of money rejects such a call. */
   readonly audioInput?: number;
-  /** Sound in the answer. Default: as `output`, with a warning. */
+  /** Sound in the answer. Without this price, a budget of money rejects such a call. */
   readonly audioOutput?: number;
 }
 

@@ -7,6 +7,7 @@
 //   cut off                                     4,096, or else an abort just before the end would be a discount
 //   failed before any output                    4,096 or only the input, by the option `unansweredCost`
 
+import { asRecord } from "../../platform/untyped.ts";
 import { mayHideOutput } from "./hidden-output.ts";
 import { objectsIn } from "./json.ts";
 import type { BudgetOptions, ModelCall } from "./options.ts";
@@ -63,8 +64,8 @@ export class TokenMeter {
 
     const perAnswer = request.maxOutput ?? options.defaultOutputTokens ?? DEFAULT_OUTPUT_TOKENS;
     const output = perAnswer * request.answers;
-    const audioOutput = request.call.body.audio ? output : 0;
-    this.estimate = { input: estimateInput(request.prompt, countTokens), output, audioOutput };
+    const audioOutput = asksForSpeech(request.call) ? output : 0;
+    this.estimate = { ...estimateInput(request.prompt, countTokens), output, audioOutput };
   }
 
   /** Records one event of the response. */
@@ -97,7 +98,12 @@ export class TokenMeter {
 
   #measureByText(): MeasuredTokens {
     const { usage, hasReachedMaximum } = this.#tally;
-    const floor = { ...usage, input: this.#inputOfFinishedCall(), output: this.#textWithMargin() };
+    const floor = {
+      ...usage,
+      input: this.#inputOfFinishedCall(),
+      audioInput: usage.audioInput ?? this.estimate.audioInput,
+      output: this.#textWithMargin(),
+    };
 
     // The text is no measure if the model has used up the whole maximum, or if it may have hidden its reasoning.
     const usedMaximum = hasReachedMaximum && this.#request.maxOutput !== undefined;
@@ -116,7 +122,8 @@ export class TokenMeter {
     // A failure with the status 200 came after the response had begun.
     const isUnanswered = output === 0 && failure !== undefined && failure.statusCode !== 200;
     if (isUnanswered && this.#unansweredCost() === "input") {
-      return { likely: { input: this.estimate.input }, floor };
+      const { input, audioInput } = this.estimate;
+      return { likely: { input, audioInput }, floor };
     }
     return { likely: this.#raiseToEstimate(floor), floor };
   }
@@ -154,14 +161,24 @@ export class TokenMeter {
 
   /** Takes the estimate for the output if it is larger, and for the other counts if they are missing. */
   #raiseToEstimate(floor: Tokens): Tokens {
-    const { input, output, audioOutput } = this.estimate;
+    const { input, output, audioInput, audioOutput } = this.estimate;
     return {
       ...floor,
       input: floor.input || input,
       output: Math.max(floor.output ?? 0, output),
+      audioInput: floor.audioInput ?? audioInput,
       audioOutput: floor.audioOutput ?? audioOutput,
     };
   }
+}
+
+/** The AI SDK has these settings in the options of each provider. */
+function asksForSpeech({ body }: ModelCall): boolean {
+  const settings = [body, ...Object.values(asRecord(body.providerOptions))].map(asRecord);
+  return settings.some(({ audio, modalities, responseModalities }) => {
+    const kinds = [modalities, responseModalities].flat();
+    return Boolean(audio) || kinds.includes("audio") || kinds.includes("AUDIO");
+  });
 }
 
 function suppliesStartOfAnswer({ body }: ModelCall): boolean {

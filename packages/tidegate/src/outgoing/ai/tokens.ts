@@ -9,7 +9,8 @@ export type Tokens = { readonly [Kind in keyof TokenUsage]?: number | undefined 
 
 /** A flat rate for an image, a sound or a file. The length of its base64 has little to do with its tokens. */
 const TOKENS_PER_MEDIA = 1_600;
-const MEDIA_TYPE = /^(?:image_url|input_(?:image|audio|file)|file|base64|url|data)$/;
+const MEDIA_TYPE = /^(?:(?:image|audio)_url|input_(?:image|audio|file)|file|base64|url|data)$/;
+const SOUND_LABEL = /^(?:input_|data:)?audio/;
 
 // We look for media only in these fields. Others, such as the input of a tool, are free JSON, where any long text
 // could pose as a file to get the flat rate.
@@ -28,8 +29,12 @@ const WORDS_PER_EAST_ASIAN = 0.25;
  * Estimates the input of a request from its JSON, so that tools and schemas count too.
  * @throws DeniedCall if the JSON overflows the stack.
  */
-export function estimateInput(prompt: unknown, countTokens: (text: string) => number): number {
+export function estimateInput(
+  prompt: unknown,
+  countTokens: (text: string) => number,
+): Pick<TokenUsage, "input" | "audioInput"> {
   let mediaCount = 0;
+  let soundCount = 0;
 
   /** Returns a copy without media, and counts them. */
   function withoutMedia(value: Json): unknown {
@@ -41,6 +46,7 @@ export function estimateInput(prompt: unknown, countTokens: (text: string) => nu
     const isRequestOrMessage = isRequest || Boolean(value.role);
     if (!isRequestOrMessage && isMediaPart(value)) {
       mediaCount += 1;
+      if (isSound(value)) soundCount += 1;
       return undefined;
     }
 
@@ -49,6 +55,11 @@ export function estimateInput(prompt: unknown, countTokens: (text: string) => nu
     if (isRequestOrMessage && Array.isArray(value.images)) {
       mediaCount += value.images.length;
       copy.images = undefined;
+    }
+    // A message can refer to an earlier spoken answer by its id.
+    if (value.role && value.audio) {
+      mediaCount += 1;
+      soundCount += 1;
     }
 
     const fields = isRequest ? REQUEST_FIELDS_WITH_MEDIA : NESTED_FIELDS_WITH_MEDIA;
@@ -65,7 +76,16 @@ export function estimateInput(prompt: unknown, countTokens: (text: string) => nu
     if (!(error instanceof RangeError)) throw error;
     throw new DeniedCall(400, "The JSON is nested too deeply.", null);
   }
-  return countTokens(text) + mediaCount * TOKENS_PER_MEDIA;
+  return {
+    input: countTokens(text) + mediaCount * TOKENS_PER_MEDIA,
+    audioInput: soundCount * TOKENS_PER_MEDIA,
+  };
+}
+
+/** A part tells that by its type, by its media type in the AI SDK, or by the start of its data URL. */
+function isSound({ type, mediaType, file, file_data }: Json): boolean {
+  const labels = [type, mediaType, file?.file_data, file_data];
+  return labels.some((label) => typeof label === "string" && SOUND_LABEL.test(label));
 }
 
 /** A file that is given as inline text is counted like any other text. */
