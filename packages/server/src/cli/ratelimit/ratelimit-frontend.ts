@@ -45,6 +45,7 @@ function createExtension(
 ): ResponseExtension {
   return {
     numberHeaders: options.headers,
+    chargesOnlyDenials: options.chargesOnlyDenials,
     prepare(message) {
       const addMetadata = options.sendsMetadata ? metadataWriter(message) : undefined;
 

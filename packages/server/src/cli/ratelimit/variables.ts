@@ -39,6 +39,7 @@ export interface RatelimitOptions {
   readonly requestHeaders?: NumberHeaders;
   readonly sendsUnitHeaders?: boolean;
   readonly sendsMetadata?: boolean;
+  readonly chargesOnlyDenials?: boolean;
 }
 
 interface Row {
@@ -220,6 +221,7 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   // Decisions and responses
   SHADOW_MODE: { to: "envoy.fileDefaults", as: (text) => (toFlag(text) ? { shadow: true } : {}) },
   NEAR_LIMIT_RATIO: { to: "envoy.fileDefaults.nearLimit", as: toNumber },
+  STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: { to: "options.chargesOnlyDenials", as: toFlag },
   RESPONSE_DYNAMIC_METADATA: { to: "options.sendsMetadata", as: toFlag },
   QUOTA_MODE: { if: isOn("QUOTA_MODE"), remedy: "set quota_mode in the rules" },
   LIMIT_RESPONSE_HEADERS_ENABLED: { as: toFlag },

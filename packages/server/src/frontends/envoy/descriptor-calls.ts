@@ -67,16 +67,16 @@ function tryOverride(
   if (descriptor.limit === undefined) return undefined;
 
   try {
-    const { policy, key, limits } = resolveOverride(
+    const { limits, ...target } = resolveOverride(
       descriptor.limit,
       descriptor.entries,
       domain,
       limiter,
     );
-    const call = buildCall(descriptor, request, domain, { policy, key });
+    const call = buildCall(descriptor, request, domain, target);
     const withLimits = { ...call.request, limits };
     // describe() throws for an invalid limit. Later, in the check, that would fail all descriptors of the request.
-    limiter.describe(policy, undefined, withLimits);
+    limiter.describe(target.policy, undefined, withLimits);
     return { ...call, request: withLimits };
   } catch (error) {
     misses.ignoredOverride(messageOf(error));
@@ -128,7 +128,7 @@ function kindOf(
   if (descriptor.isRefund) return "refund";
   if (descriptor.cost === 0 || quotaMode === QUOTA_MODE.CHECK) return "peek";
   if (quotaMode === QUOTA_MODE.CONSUME) return "charge";
-  return domain.chargeDenied && namesCost ? "charge" : "check";
+  return domain.chargeDenied && namesCost && !domain.chargesOnlyDenials ? "charge" : "check";
 }
 
 /** Drops the calls to policies that a matched rule `replaces`. A limit override is never replaced. */

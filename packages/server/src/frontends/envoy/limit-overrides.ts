@@ -15,6 +15,8 @@ interface ResolvedOverride {
   readonly policy: string;
   readonly key: string;
   readonly limits: readonly Limit[];
+  /** That of the descriptor's rule, of which an override replaces only the limit. */
+  readonly alternative: boolean | undefined;
 }
 
 /**
@@ -39,8 +41,8 @@ export function resolveOverride(
   const windowMs = 1_000 * unit.seconds * override.multiplier;
   const limit = { algorithm: "fixed-window", limit: override.requests, window } as const;
 
-  // The descriptor's rule matters only for `shareCounts` and `shadowOverridePolicy`.
-  const match = shareCounts || shadowOverridePolicy ? findRule(tree, entries) : undefined;
+  const match = findRule(tree, entries);
+  const alternative = match?.rule.alternative;
   const rulePolicy =
     match?.rule.policy === undefined ? undefined : limiter.describe(match.rule.policy);
 
@@ -51,6 +53,7 @@ export function resolveOverride(
         policy: match.rule.policy,
         key: match.key,
         limits: [{ ...limit, name: shared.name }],
+        alternative,
       };
     }
   }
@@ -59,7 +62,7 @@ export function resolveOverride(
   const policy = rulePolicy?.shadow ? (shadowOverridePolicy ?? overridePolicy) : overridePolicy;
   // The key includes the window, so that equal entries can have one limit per second and another per day.
   const key = buildDescriptorKey([...entries.flatMap(({ key, value }) => [key, value]), window]);
-  return { policy, key, limits: [limit] };
+  return { policy, key, limits: [limit], alternative };
 }
 
 /**

@@ -16,6 +16,7 @@ import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import type { FrontendContext, GrpcService } from "../frontend.ts";
 import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
+import { chargeDenials } from "./charge-denials.ts";
 import { buildCalls } from "./descriptor-calls.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
@@ -58,6 +59,8 @@ type FinishResponse = (response: Buffer, answered: AnsweredRequest) => Buffer;
 /** Changes the responses. With it, `tidegate ratelimit` imitates envoyproxy/ratelimit. */
 export interface ResponseExtension {
   readonly numberHeaders: NumberHeaders | undefined;
+  /** Whether `chargeDenied` spares the descriptors that had room. */
+  readonly chargesOnlyDenials: boolean | undefined;
   /** Receives each message of a known domain before it is decided, because the bytes are valid only until then. */
   prepare(message: Buffer): FinishResponse;
 }
@@ -87,7 +90,7 @@ export class RateLimitService implements GrpcService {
     this.#context = context;
     this.#isWaitingForXds = options.isWaitingForXds;
     this.#extension = options.extension;
-    this.#domains = indexDomains(envoy);
+    this.#domains = indexDomains(envoy, this.#extension);
     this.#misses = createMisses(context);
     this.#lateCosts = new LateCosts(context);
     this.methods = { [METHOD]: createRateLimitMethod(context, this.#misses, this) };
@@ -101,7 +104,7 @@ export class RateLimitService implements GrpcService {
   }
 
   reload(envoy: EnvoySection | undefined): void {
-    this.#domains = indexDomains(envoy);
+    this.#domains = indexDomains(envoy, this.#extension);
   }
 
   /**
@@ -138,7 +141,11 @@ export class RateLimitService implements GrpcService {
 
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.headers);
     const options = this.#timeouts.optionsFor(permitted, rpc.timeoutMs);
-    return andThen(askLimiter(permitted, options), () => {
+    const decided = askLimiter(permitted, options);
+    const charged = domain.chargesOnlyDenials
+      ? andThen(decided, () => chargeDenials(permitted, limiter))
+      : decided;
+    return andThen(charged, () => {
       lateCosts?.afterDecision(permitted);
       endSpan?.(STATUS.ok, decisionForSpan(permitted));
       return buildResponse();
@@ -196,10 +203,15 @@ function decisionForSpan(calls: readonly DescriptorCall[]): Decision | undefined
 }
 
 /** Returns the domains by their names as requests spell them: one character for each byte. */
-function indexDomains(envoy: EnvoySection | undefined): Map<string, IndexedDomain> {
+function indexDomains(
+  envoy: EnvoySection | undefined,
+  extension: ResponseExtension | undefined,
+): Map<string, IndexedDomain> {
   const domains = new Map<string, IndexedDomain>();
   for (const [name, domain] of Object.entries(envoy?.domains ?? {})) {
-    domains.set(toBytes(name), { ...domain, tree: createRuleTree(domain.descriptors) });
+    const tree = createRuleTree(domain.descriptors);
+    const chargesOnlyDenials = Boolean(domain.chargeDenied && extension?.chargesOnlyDenials);
+    domains.set(toBytes(name), { ...domain, tree, chargesOnlyDenials });
   }
   return domains;
 }

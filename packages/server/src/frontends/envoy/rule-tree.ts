@@ -9,6 +9,8 @@ import type { DescriptorEntry } from "./read-request.ts";
 
 export interface IndexedDomain extends Domain {
   readonly tree: RuleTree;
+  /** Replaces `chargeDenied`. See charge-denials.ts. */
+  readonly chargesOnlyDenials: boolean;
 }
 
 /** One level of rules, by the key of the entry. */

@@ -357,3 +357,20 @@ test("`tidegate serve` says that it ignores the variables", async () => {
   const { stderr } = await execute(["serve"], { environment });
   assert.match(stderr, /such as RUNTIME_ROOT, are ignored; to use them, run `tidegate ratelimit`/);
 });
+
+test("with STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT, only the denied descriptors are charged", async (context) => {
+  const rules = `{ domain: edge, descriptors: [{ key: user, ${limit(5)} }, { key: site, ${limit(20)} }] }`;
+  const variables = { STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: "true" };
+  const { post } = await startRatelimit(context, rules, variables);
+  const ask = async (user: string, hitsAddend: number) => {
+    const response = await post({ ...requestOf(`user=${user}`, "site=shop"), hitsAddend });
+    const { statuses } = (await response.json()) as { statuses: { limitRemaining?: number }[] };
+    return [response.status, ...statuses.map(({ limitRemaining = 0 }) => limitRemaining)];
+  };
+
+  assert.deepEqual(await ask("ann", 3), [200, 2, 17]);
+  for (let attempt = 0; attempt < 10; attempt += 1) {
+    assert.deepEqual(await ask("ann", 3), [429, 0, 17]);
+  }
+  assert.deepEqual(await ask("bob", 3), [200, 2, 14]);
+});

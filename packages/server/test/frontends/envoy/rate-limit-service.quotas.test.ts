@@ -11,7 +11,11 @@ function serveQuotas(context: TestContext) {
   const model = { key: "model_name_override", policy: "model", alternative: true };
   const file = {
     policies: { tenant: { limits: limitsOf(2) }, model: { limits: limitsOf(10) } },
-    envoy: { domains: { edge: { descriptors: [{ ...model, descriptors: [tenant] }] } } },
+    envoy: {
+      domains: {
+        edge: { overridePolicy: "model", descriptors: [{ ...model, descriptors: [tenant] }] },
+      },
+    },
   };
   return serveFiles(context, { "tidegate.yaml": JSON.stringify(file) });
 }
@@ -32,6 +36,19 @@ test("a model has room only if all its quotas have, and one such model is enough
   await ask(...both);
   assert.equal(await ask(...both), "OK 0, OK 8, OK 0, OK 8");
   assert.equal(await ask(...both), "OVER_LIMIT 0, OK 8, OVER_LIMIT 0, OK 8");
+});
+
+test("a descriptor with a limit override stays an alternative", async (context) => {
+  const { ask } = await serveQuotas(context);
+  const modelWith = (model: string, requestsPerUnit: number) =>
+    descriptor(`model_name_override=${model}`, {
+      limit: { requestsPerUnit, unit: "YEAR", unitMultiplier: { value: 100 } },
+    });
+  const both = [modelWith("a", 1), modelWith("b", 2)];
+
+  assert.equal(await ask(...both), "OK 0, OK 1");
+  assert.equal(await ask(...both), "OK 0, OK 0");
+  assert.equal(await ask(...both), "OVER_LIMIT 0, OVER_LIMIT 0");
 });
 
 test("CHECK takes nothing, CONSUME always takes, and the response repeats the mode", async (context) => {
