@@ -5,7 +5,7 @@ import { rejectPlaceholderInUrl, validateDatabaseUrl } from "./options/database-
 import { optionError, validateOptions } from "./options/options.ts";
 import { rejectPlaceholder } from "./options/placeholder.ts";
 import { invalid } from "./options/problem.ts";
-import { validatePostgresTls } from "./options/tls-parameters.ts";
+import { translateSystemRoots, validatePostgresTls } from "./options/tls-parameters.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { asRecord } from "./platform/untyped.ts";
 import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
@@ -94,7 +94,7 @@ function buildPoolConfig(options: PostgresStoreOptions): object {
   }
 
   if (config === undefined) {
-    const connectionString = validateDatabaseUrl(url, URL_FORM);
+    const connectionString = translateSystemRoots(validateDatabaseUrl(url, URL_FORM));
     validatePostgresTls(connectionString);
     return { connectionString };
   }
@@ -106,10 +106,14 @@ function buildPoolConfig(options: PostgresStoreOptions): object {
   rejectPlaceholder(["config", "user"], user);
   rejectPlaceholder(["config", "password"], password);
   rejectPlaceholderInUrl(["config", "connectionString"], String(connectionString));
-  if (!ssl) validatePostgresTls(String(connectionString));
+  const translated =
+    typeof connectionString === "string"
+      ? translateSystemRoots(connectionString)
+      : connectionString;
+  if (!ssl) validatePostgresTls(String(translated));
 
   // If these are the options of a pg.Pool, their password is not enumerable, and the spread would lose it.
-  return { ...config, password };
+  return { ...config, password, connectionString: translated };
 }
 
 /** Other libraries take the application's pool, so users may try to pass one: as an option, or in place of all. */

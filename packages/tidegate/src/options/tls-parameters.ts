@@ -26,6 +26,20 @@ export function tlsParameterError([name]: UrlParameter, remedy: string): Tidegat
   return invalid({ path: ["url"], wrong, remedy });
 }
 
+/**
+ * Since PostgreSQL 16, `sslrootcert=system` means: verify the certificate and its name with the usual authorities. The
+ * package pg would open a file "system". Returns the URL in a spelling that it follows.
+ */
+export function translateSystemRoots(url: string): string {
+  return url.replace(/(?<=\?)[^#]*/, (query) => {
+    const parameters = query.split("&");
+    if (!parameters.includes("sslrootcert=system")) return query;
+
+    const others = parameters.filter((parameter) => !/^ssl(mode|rootcert)=/.test(parameter));
+    return [...others, "sslmode=verify-full"].join("&");
+  });
+}
+
 /** @throws TidegateError INVALID_OPTION if the package pg would give a URL less protection than it asks for. */
 export function validatePostgresTls(url: string): void {
   const parameters = findTlsParameters(url);

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
+import { translateSystemRoots } from "../../src/options/tls-parameters.ts";
 import { postgresStore } from "../../src/postgres.ts";
 
 const URL = "postgres://user:secret@db.example/shop";
@@ -29,6 +30,7 @@ test.for([
   "sslmode=verify-full&sslrootcert=ca.pem",
   "sslmode=require&channel_binding=require",
   "sslmode=require&sslaccept=strict",
+  "sslrootcert=system&channel_binding=require",
   "sslmode=no-verify",
   "sslmode=disable",
   "ssl=true",
@@ -36,4 +38,12 @@ test.for([
   "tls=false",
 ])("PostgreSQL accepts %s", (query) => {
   assert.doesNotThrow(() => postgresStore({ url: `${URL}?${query}` }));
+});
+
+test.for([
+  ["sslrootcert=system", "sslmode=verify-full"],
+  ["sslmode=require&sslrootcert=system&options=-c%20a", "options=-c%20a&sslmode=verify-full"],
+  ["sslmode=require&sslrootcert=system.pem", "sslmode=require&sslrootcert=system.pem"],
+])("pg receives %s as %s", ([written, received]) => {
+  assert.equal(translateSystemRoots(`${URL}?${written}`), `${URL}?${received}`);
 });

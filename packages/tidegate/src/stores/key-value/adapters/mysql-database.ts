@@ -17,7 +17,7 @@ const IS_EXPIRED = "expires_at < UNIX_TIMESTAMP() AND LEFT(id, 9) = 'tidegate_'"
 const SWEEP_ROWS = 1_000;
 const SWEEP_SECONDS = 10;
 
-/** The values of `read_only` on a primary. In MariaDB 12, it is an enumeration. */
+/** The values of `read_only` and `innodb_read_only` on a primary. In MariaDB 12, the first is an enumeration. */
 const WRITABLE = ["0", "OFF"];
 
 const USE_PRIMARY = "the url must point to the primary";
@@ -28,7 +28,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ER_DATA_TOO_LONG: "change the column to MEDIUMBLOB, or lower maxValueBytes",
 };
 
-type Row = [value: Uint8Array | null, readOnly: number | string];
+type Row = [value: Uint8Array | null, ...readOnlyFlags: (number | string)[]];
 
 interface WriteSummary {
   readonly affectedRows: number;
@@ -61,7 +61,8 @@ export class MysqlDatabase implements BuiltInDatabase {
 
     const assignments = "value = ?, expires_at = UNIX_TIMESTAMP() + ?";
     this.#sql = {
-      select: `SELECT (SELECT value FROM ${table} WHERE id = ?), @@read_only`,
+      // The readers of Aurora set only the second variable.
+      select: `SELECT (SELECT value FROM ${table} WHERE id = ?), @@read_only, @@innodb_read_only`,
       insert: `INSERT ${table} SET ${assignments}, id = ?`,
       update: `UPDATE ${table} SET ${assignments} WHERE id = ? AND value = ?`,
       sweep: `DELETE FROM ${table} WHERE ${IS_EXPIRED} ORDER BY expires_at LIMIT ${SWEEP_ROWS}`,
@@ -70,8 +71,8 @@ export class MysqlDatabase implements BuiltInDatabase {
 
   async get(key: string, signal?: AbortSignal): Promise<Entry | undefined> {
     const rows = (await this.#execute(this.#sql.select, [key], signal)) as [Row];
-    const [[value, readOnly]] = rows;
-    if (!WRITABLE.includes(String(readOnly))) {
+    const [[value, ...readOnlyFlags]] = rows;
+    if (readOnlyFlags.some((flag) => !WRITABLE.includes(String(flag)))) {
       // A former primary still answers reads, but its counts may be old.
       this.#pool.condemnConnections();
       throw new Error(`the server is read-only; ${USE_PRIMARY}`);
