@@ -26,6 +26,7 @@ export {
   IS_ROUNDED,
   isRoundedNumber,
   readGroupedNumber,
+  readWholeNumber,
 } from "./number-text.ts";
 export {
   attempt,

@@ -10,6 +10,15 @@ const PUNCTUATED = /^[1-9]\d{0,2}(?:[.,]\d{3})+$/;
  */
 const ROUNDED = /^\d(?:[.,]\d+E\+?|E\+)\d{2,3}$/i;
 
+/**
+ * Returns the number for "15", and also for "15.0" or "15,00": pandas and spreadsheets write whole numbers like that.
+ * Returns undefined for any other text, including "15.000", whose point may group thousands.
+ */
+export function readWholeNumber(text: string): number | undefined {
+  const digits = /^(\d{1,15})(?:[.,]0+)?$/.exec(text)?.[1];
+  return digits === undefined || PUNCTUATED.test(text) ? undefined : Number(digits);
+}
+
 /** Returns the number for "10_000", "10 000" or "10'000"; undefined for any other text. */
 export function readGroupedNumber(text: string): number | undefined {
   return GROUPED_DIGITS.test(text) ? Number(text.replace(/\D/g, "")) : undefined;

@@ -12,11 +12,29 @@ const CADDY_CONSOLE =
   /^(?<ts>\d[^\t]*)\t[A-Za-z]+\t(?<logger>http\.log\.\S+)\t[^\t]*\t(?<json>\{.*)$/;
 /** Caddy's loggers, except for its access log. */
 const OTHER_CADDY_LOGGER = /^(admin|tls|http)\b(?!\.log\.access)/;
+const OBJECT_START = /\{\s*"/;
 const GO_SOURCE_LINE = /\.go:\d+/;
 
 /** Returns undefined if the line is not a valid JSON object. */
 export function splitJsonLine(line: string): SplitLine | SkippedLine | undefined {
   return line.trimStart().startsWith("{") ? splitJson(line, "JSON", new Map()) : undefined;
+}
+
+/**
+ * Splits a JSON object that follows any other text, such as a pod's name. Returns undefined if there is none, or if it
+ * has no time: an application may print `cache miss {"key":"a"}` between its requests.
+ * @param timeNames the names that the field with the time may have.
+ */
+export function splitPrefixedJson(
+  line: string,
+  timeNames: readonly string[],
+): SplitLine | SkippedLine | undefined {
+  const start = line.search(OBJECT_START);
+  if (start < 0) return undefined;
+
+  const values = new Map<string, unknown>();
+  const content = splitJson(line.slice(start), "JSON", values);
+  return timeNames.some((name) => values.has(name)) ? content : undefined;
 }
 
 /** Returns undefined if the line has another format. */
@@ -28,7 +46,7 @@ export function splitCaddyConsole(line: string): SplitLine | SkippedLine | undef
   return splitJson(json, "Caddy", new Map(Object.entries(before)));
 }
 
-/** @param values the fields that stand outside the JSON. */
+/** @param values the fields that stand outside the JSON. Those of the JSON are added to it. */
 function splitJson(
   json: string,
   format: string,

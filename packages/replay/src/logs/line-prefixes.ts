@@ -1,4 +1,4 @@
-// Removes the text that container runtimes, syslog and grep put around a line of a server's log.
+// Removes the text that container runtimes, pm2, syslog and grep put around a line of a server's log.
 
 import { stripVTControlCharacters } from "node:util";
 
@@ -18,19 +18,23 @@ const PREFIXES = [
   // "Jan 31 12:00:00 host nginx[7]: "
   definePrefix(
     "syslog",
-    String.raw`(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ [\d:.]+|${ISO_TIME}) (?:\S+ )?${TAG} +`,
+    String.raw`(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ [\d:.]+|${ISO_TIME}) (?:[^\s"]+ )?${TAG} +`,
   ),
   // "web-1  | "
   definePrefix("Docker Compose", String.raw`(?<source>[\w.-]+?)(?:[-_]\d+)? +\| `),
   // "[pod/web-7d4b/nginx] "
   definePrefix("kubectl", String.raw`\[pod/[^/]+/(?<source>[^\]]+)\] `),
+  // "0|shop  | "
+  definePrefix("pm2", String.raw`\d+\|(?<source>[^|]+?) *\| `),
   // "2026-01-31T12:00:00Z stdout F ", or with "P" if the line continues
   definePrefix("a pod's file", `${ISO_TIME} std(?:out|err) (?:F|(?<isPartial>P)) `),
+  // "2026-01-31T12:00:00: " or "2026-01-31 12:00 +01:00: "
+  definePrefix("pm2", String.raw`\d{4}-\d\d-\d\d[T ][\d:.]+(?: ?[+-][\d:]+|Z)?: `),
   // "2026-01-31T12:00:00.123456789Z " of Docker and kubectl. With fewer digits, it would be the time of a line of AWS.
   definePrefix("--timestamps", String.raw`\d{4}-\d\d-\d\dT[\d:]+\.\d{9}(?:Z|[+-][\d:]+) `),
 ];
 
-/** Most lines have none, and one test is faster than seven. */
+/** Most lines have none, and one test is faster than one for each. */
 const ANY_PREFIX = new RegExp(
   `^(?:${PREFIXES.map(({ prefix }) => withoutGroupNames(prefix)).join("|")})`,
 );

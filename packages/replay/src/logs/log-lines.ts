@@ -12,7 +12,7 @@ import {
   RowReader,
 } from "tidegate-schema/table";
 import type { Line } from "tidegate-schema/text";
-import { splitCaddyConsole, splitJsonLine } from "./json-lines.ts";
+import { splitCaddyConsole, splitJsonLine, splitPrefixedJson } from "./json-lines.ts";
 import {
   CONVERT_THE_LOG,
   MILLISECOND_NAMES,
@@ -120,7 +120,11 @@ export class LineSplitter {
 
   #addWithoutTable(line: Line): void {
     const { text } = line;
-    const content = splitJsonLine(text) ?? splitServerLine(text) ?? splitCaddyConsole(text);
+    const content =
+      splitJsonLine(text) ??
+      splitServerLine(text) ??
+      splitCaddyConsole(text) ??
+      splitPrefixedJson(text, this.#timeColumns);
     const header = content ? undefined : this.#findHeader(text);
 
     if (header) {

@@ -7,6 +7,7 @@ import {
   IS_ROUNDED,
   isRoundedNumber,
   readGroupedNumber,
+  readWholeNumber,
 } from "tidegate-schema";
 import { HAS_INVALID_BYTES, REPLACEMENT } from "tidegate-schema/text";
 import {
@@ -123,7 +124,10 @@ function readCost(
 
   const text = typeof value === "string" ? value.trim() : "";
   const remedy = adviseOnThousands(text);
-  const units = text === "" || remedy ? value : (readGroupedNumber(text) ?? Number(text));
+  const units =
+    text === "" || remedy
+      ? value
+      : (readGroupedNumber(text) ?? readWholeNumber(text) ?? Number(text));
   if (typeof units === "number" && Number.isInteger(units) && units >= 0 && units <= MAX_UNITS) {
     return units;
   }

@@ -20,6 +20,10 @@ const PREFIXES = [
   // The files of a container runtime, and kubectl.
   KUBERNETES_PREFIX,
   "[pod/web-5d8/nginx] ",
+  // pm2, also with times.
+  "0|shop  | ",
+  "12|my-shop | 2026-01-31T12:00:00: ",
+  "2026-01-31 12:00 +01:00: ",
 ];
 
 test("the prefix of a runtime or of syslog never becomes the caller", () => {
@@ -40,6 +44,25 @@ test("the prefix of a runtime or of syslog never becomes the caller", () => {
 
 test("an unknown prefix is dropped", () => {
   const { callers } = read(`any other prefix ${COMMON_LINE}`);
+  assert.deepEqual([...callers], [["192.0.2.1", 1]]);
+});
+
+test.for([
+  "2026-01-31T12:00:00.123456+00:00 app[web.1]: ",
+  "2026-01-31T12:00:00Z app[4d89] fra [info] ",
+  "Sat 2026-01-31 12:00:00 UTC web1 node[7]: ",
+  "[ 1234.567890] web1 node[7]: ",
+  "shop-7d4b-x2 shop ",
+  "shop.1.x2k9@node-1    | ",
+  "[0] ",
+  "2026-01-31T12:00:00.123456789Z ",
+])("JSON is read after the prefix %s", (prefix) => {
+  const line = '{"msg":"request done: ok","time":"2026-01-31T12:00:00Z","ip":"192.0.2.1"}';
+  assert.deepEqual([...read(prefix + line).callers], [["192.0.2.1", 1]]);
+});
+
+test("a message that ends with JSON without a time is no request", () => {
+  const { callers } = read(`cache miss {"key":"a"}\n${COMMON_LINE}`);
   assert.deepEqual([...callers], [["192.0.2.1", 1]]);
 });
 

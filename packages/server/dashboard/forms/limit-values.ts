@@ -5,6 +5,7 @@
 
 import type { Limit } from "tidegate";
 import { ALGORITHMS } from "tidegate/internal/options";
+import { readWholeNumber } from "tidegate-schema/number-text";
 
 /** A limit with its options by name, as in the configuration file. */
 // biome-ignore lint/suspicious/noExplicitAny: the form reads the options of any algorithm by name.
@@ -47,8 +48,8 @@ function parseOption({ kind }: LimitOption, text: string, initialValue: unknown)
   if (text === "") return undefined;
 
   if (kind === "flag") return true;
-  if (kind.startsWith("integer") && INTEGER.test(text)) return Number(text.replace(/\D/g, ""));
-  return text;
+  if (!kind.startsWith("integer")) return text;
+  return INTEGER.test(text) ? Number(text.replace(/\D/g, "")) : (readWholeNumber(text) ?? text);
 }
 
 /** Returns a line for each limit that was added, edited or removed. */

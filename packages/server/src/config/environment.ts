@@ -2,7 +2,7 @@
 // `process.env`.
 
 import { describeProblem, nearest } from "tidegate/internal/options";
-import { notesOf, parse } from "tidegate-schema";
+import { notesOf, parse, readWholeNumber } from "tidegate-schema";
 import type { Setting } from "./settings.ts";
 
 /** Environment variables by name, as in `process.env`. */
@@ -29,7 +29,7 @@ export function readVariable({ variable, schema }: Setting, text: string) {
 
 /** Converts a string to the type that a file has. An invalid one stays, so that the error message can show it. */
 function toFileValue(text: string, type: unknown): unknown {
-  if (type === "integer" && /^\d{1,15}$/.test(text)) return Number(text);
+  if (type === "integer") return readWholeNumber(text) ?? text;
   if (type === "boolean" && /^(true|false)$/.test(text)) return text === "true";
   return type === "array" ? text.split(/\s*,\s*/).filter((item) => item !== "") : text;
 }

@@ -10,7 +10,7 @@ import {
   unmarkExact,
 } from "tidegate/internal/options";
 import { toIso } from "tidegate-control/base";
-import { isRoundedNumber } from "tidegate-schema";
+import { isRoundedNumber, readWholeNumber } from "tidegate-schema";
 import { isNull, type Row } from "tidegate-schema/table";
 import type { Line } from "tidegate-schema/text";
 import { looksLikeFormula, writeCsvLine } from "../base/csv.ts";
@@ -109,7 +109,7 @@ function readDayCell(row: Row): CsvRow["billingDay"] {
   const column = row.columns.find((name) => DAY_COLUMN.test(name));
   const cell = column === undefined ? "" : readCell(row, column).trim();
   if (cell === "" || isNull(cell)) return undefined;
-  return /^\d+$/.test(cell) ? Number(cell) : cell;
+  return readWholeNumber(cell) ?? cell;
 }
 
 /** The columns may come in any order. An unknown one, such as "expires", may be meant to have an effect. */
@@ -151,11 +151,15 @@ function rejectUnnamedCell({ columns, cells, line }: Row): void {
   throw new CsvError(`${show(unnamed)} is in a column without a name: name it, or delete it`, line);
 }
 
-/** A spreadsheet turns "pro" into "Pro". So the case only matters if several plans differ in nothing else. */
+/**
+ * A spreadsheet turns "pro" into "Pro", and pandas turns "2" into "2.0". So the spelling only matters if several plans
+ * differ in nothing else.
+ */
 function findPlan(written: string, plans: readonly string[]): string | undefined {
   const exact = plans.find((plan) => plan === written);
   if (exact !== undefined) return exact;
 
-  const similar = plans.filter((plan) => plan.toLowerCase() === written.trim().toLowerCase());
+  const simplify = (name: string) => readWholeNumber(name) ?? name.toLowerCase();
+  const similar = plans.filter((plan) => simplify(plan) === simplify(written.trim()));
   return similar.length === 1 ? similar[0] : undefined;
 }

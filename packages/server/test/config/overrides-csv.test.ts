@@ -382,3 +382,14 @@ test("a row may have a billing day, with or without a plan", async () => {
   const problems = rejected(await loadWithCsv("key,plan,billing_day\nada,pro,32"));
   assert.match(JSON.stringify(problems), /billingDay must be a day of the month/);
 });
+
+test("a billing day or a plan may have a decimal mark, as pandas and spreadsheets write it", () => {
+  for (const csv of [
+    "key,plan,billingDay\nacme,2.0,15.0\n",
+    "key;plan;billingDay\nacme;2,0;15,0\n",
+  ]) {
+    const rows: unknown[] = [];
+    readCsvRows(Buffer.from(csv), ["1", "2"], (row) => rows.push(row));
+    assert.deepEqual(rows, [{ key: "acme", plan: "2", billingDay: 15 }]);
+  }
+});

@@ -16,6 +16,7 @@ import {
   validateLimit,
 } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
+import { readWholeNumber } from "tidegate-schema/number-text";
 
 /** Spaces or commas separate options only before "name=", so a value may contain them. */
 const OPTION_SEPARATOR = /[\s,]+(?=\w+=)/;
@@ -34,7 +35,9 @@ export function parseLimit(text: string): Limit {
   const options = pairs.map((pair) => {
     const equalsAt = pair.indexOf("=");
     const [name, value] = [pair.slice(0, equalsAt), pair.slice(equalsAt + 1)];
-    if (name !== "name" && name !== "unit") rejectThousandsPoint(name, value);
+    if (name === "name" || name === "unit") return [name, value || undefined];
+
+    rejectThousandsPoint(name, value);
     return [name, parseValue(value)];
   });
   return { algorithm, ...Object.fromEntries(options) };
@@ -43,7 +46,7 @@ export function parseLimit(text: string): Limit {
 function parseValue(text: string): string | number | boolean | undefined {
   if (text === "") return undefined;
   if (text === "true" || text === "false") return text === "true";
-  return /^(0|[1-9]\d*)$/.test(text) ? Number(text) : text;
+  return readWholeNumber(text) ?? text;
 }
 
 /** Returns a policy's limits after each given limit has replaced its match. Options that were not given stay. */
