@@ -3,8 +3,8 @@
 #   docker build -t tidegate:0.4.0 .
 #   docker run --rm -p 8080:8080 -p 8081:8081 tidegate:0.4.0
 #
-# It serves /etc/tidegate/tidegate.yaml if that is mounted, else example policies. Other commands work too:
-# docker run --rm tidegate:0.4.0 --help
+# It serves /etc/tidegate/tidegate.yaml if that is mounted, else example policies. The file needs the section `access`.
+# Other commands work too: docker run --rm tidegate:0.4.0 --help
 #
 # With the command /bin/ratelimit, it runs in the place of envoyproxy/ratelimit: docs/coming-from/envoy-ratelimit.md.
 #

@@ -68,6 +68,8 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
 data:
   tidegate.yaml: |
+    # Every pod may use any key's limit without a token. docs/access.md shows how to list your callers instead.
+    access: { anonymous: { permissions: [check, reserve] } }
     policies:
       api:
         limits:

@@ -1,6 +1,8 @@
 # Limits of the services that compose.yaml starts. docs/configuration.md describes every setting.
 store: redis://valkey:6379
 expectedNodes: 2
+# Only this machine and the other containers reach the services, so callers need no token.
+access: { anonymous: { permissions: [check, reserve] } }
 policies:
   # The load test sends 100 requests per second from one of its clients, so nine of ten of them are denied.
   api:

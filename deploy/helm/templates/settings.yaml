@@ -34,6 +34,9 @@
 {{- if hasKey $config . }}
 {{- fail (printf "config must not have %s: the chart takes care of it%s" . (eq . "store" | ternary ", see counts" "")) }}
 {{- end }}
+{{- end }}
+{{- if not (or $config.access .Values.access.clientCaSecret) }}
+{{- fail "config must have access: list your callers as in docs/access.md, or if you trust all clients, add access: { anonymous: { permissions: [check, reserve] } }" }}
 {{- end -}}
 apiVersion: v1
 kind: ConfigMap

@@ -109,7 +109,8 @@ export function readSettings(options: LoadOptions, replacements?: object) {
   const found = findFile(options);
   const { data: written, file } = readData(found, options);
   const data = replacements ? { ...(written as object), ...replacements } : written;
-  return { found, loading: new Loading(configurationSchema, { ...options, data, file }) };
+  const sources = { ...options, data, file, isBuiltIn: found.state === "absent" };
+  return { found, loading: new Loading(configurationSchema, sources) };
 }
 
 /** Loads and checks a configuration. All problems are returned together; none is thrown. */

@@ -5,8 +5,9 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { hashToken } from "../src/access/token.ts";
+import { createConfiguration, loadConfiguration } from "../src/configuration.ts";
 import { runHere } from "./cli/support.ts";
-import { accepted, load, POLICIES, rejected } from "./config/support.ts";
+import { accepted, inDirectory, load, POLICIES, rejected } from "./config/support.ts";
 
 const TOKEN = "hunter2-hunter2-hunter2";
 const HASH = hashToken(TOKEN);
@@ -32,6 +33,29 @@ test("a caller may have several tokens, and the configuration keeps only their h
 
   assert.deepEqual(configuration.access?.callers.a?.tokenHash, [hashToken("old"), HASH]);
   assert.doesNotMatch(JSON.stringify(configuration), /hunter2/);
+});
+
+test("beyond loopback, a file needs `access`, and the line in the error is enough", async () => {
+  const exposed = { TIDEGATE_HOST: "::", TIDEGATE_ADMIN_TOKEN: TOKEN };
+  const [problem = ""] = rejected(await load(POLICIES, exposed));
+  const line = /access: \{.*\}/.exec(problem)?.[0];
+
+  assert.match(problem, /^access must be set, because other machines can reach "::"/);
+  assert.match(rejected(await load(`host: 0.0.0.0\n${POLICIES}`)).join(), /access must be set/);
+  await assert.rejects(createConfiguration({ host: "::", policies: {} }), /access must be set/);
+
+  const { access } = accepted(await load(`${line}\n${POLICIES}`, exposed));
+  assert.deepEqual(access?.anonymous, { permissions: ["check", "reserve"] });
+});
+
+test("the examples, `tidegate ratelimit` and `tidegate dashboard` need no `access`", async () => {
+  const environment = { TIDEGATE_HOST: "::" };
+  accepted(await load(undefined, environment));
+
+  for (const command of [{ translated: {} }, { hasOnlyAdminPort: true }]) {
+    const loadIn = (directory: string) => loadConfiguration({ environment, directory, ...command });
+    accepted(await inDirectory({ "tidegate.yaml": POLICIES }, loadIn));
+  }
 });
 
 test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", async () => {

@@ -70,7 +70,7 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
   },
   {
     name: "key twice",
-    text: `${POLICIES}host: a\nhost: b\n`,
+    text: `${POLICIES}host: localhost\nhost: b\n`,
     problems: ["3:1: host is written twice, first in line 2"],
   },
   {

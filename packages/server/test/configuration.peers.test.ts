@@ -11,7 +11,7 @@ import { numbersOf } from "../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../src/config/environment.ts";
 import { readPemFiles } from "../src/config/pem-files.ts";
 import { loadConfiguration } from "../src/configuration.ts";
-import { accepted, inDirectory, load, POLICIES } from "./config/support.ts";
+import { accepted, inDirectory, load, OPEN_ACCESS, POLICIES } from "./config/support.ts";
 
 const SECRET = "a secret that is long enough";
 const GOSSIP_POLICIES = `coordination: gossip\n${POLICIES}`;
@@ -40,7 +40,7 @@ test("the default of regionInterval is at least interval", async () => {
 });
 
 const EVERY_OPTION = `host: 0.0.0.0
-region: eu
+${OPEN_ACCESS}region: eu
 ${GOSSIP_POLICIES}gossip:
   interval: 50ms
   fanout: 3
@@ -124,7 +124,11 @@ test("variables alone can configure the peers", async () => {
 test("if the node listens on all addresses, it advertises POD_IP", async () => {
   // A node advertises the address at which its peers can reach it. In Kubernetes, that is the address of its pod.
   const advertised = async (text: string, environment: Environment) => {
-    const loaded = await load(text, { ...WITH_SECRET, POD_IP: "10.1.2.3", ...environment });
+    const loaded = await load(OPEN_ACCESS + text, {
+      ...WITH_SECRET,
+      POD_IP: "10.1.2.3",
+      ...environment,
+    });
     return accepted(loaded).peers?.advertise;
   };
   const members = withPeers("members: [a]");
@@ -138,7 +142,7 @@ test("if the node listens on all addresses, it advertises POD_IP", async () => {
 
 test("warns if the peers cannot reach this node", async () => {
   const warnings = async (text: string, environment: Environment = {}) => {
-    return (await load(text, { ...WITH_SECRET, ...environment })).warnings;
+    return (await load(OPEN_ACCESS + text, { ...WITH_SECRET, ...environment })).warnings;
   };
 
   assert.deepEqual(await warnings(withPeers("members: [127.0.0.1, a:1]")), [

@@ -10,7 +10,7 @@ import type { Environment } from "../src/config/environment.ts";
 import { EXAMPLE_POLICIES } from "../src/config/read-data.ts";
 import type { Configuration } from "../src/configuration.ts";
 import { loadConfiguration } from "../src/configuration.ts";
-import { accepted, inDirectory, load, POLICIES, rejected } from "./config/support.ts";
+import { accepted, inDirectory, load, OPEN_ACCESS, POLICIES, rejected } from "./config/support.ts";
 
 const FULL_FILE = `
 store: redis://127.0.0.1:6379
@@ -22,7 +22,7 @@ maxMemory: 64MiB
 ports: { http: 1, grpc: 2, admin: 3 }
 log: { level: debug }
 drain: { timeout: 1m }
-${POLICIES}`;
+${OPEN_ACCESS}${POLICIES}`;
 
 /** The defaults of settings that FULL_FILE leaves out. */
 const OTHER_DEFAULTS = {
@@ -59,6 +59,7 @@ test("a file can set every option", async () => {
     expectedNodes: 3,
     maxMemory: 67_108_864,
     host: "0.0.0.0",
+    access: { anonymous: { permissions: ["check", "reserve"] }, callers: {}, isDefault: false },
     ports: { http: 1, grpc: 2, admin: 3 },
     log: { level: "debug" },
     drain: { timeout: 60_000 },
@@ -257,9 +258,9 @@ test("variables without effect cause a warning, and change nothing", async () =>
 
 test("--config comes before TIDEGATE_CONFIG, and both before tidegate.yaml", async () => {
   const files = {
-    "tidegate.yaml": `host: default.file\n${POLICIES}`,
-    "variable.yaml": `host: variable.file\n${POLICIES}`,
-    "named.yaml": `host: named.file\n${POLICIES}`,
+    "tidegate.yaml": `host: default.file\n${OPEN_ACCESS}${POLICIES}`,
+    "variable.yaml": `host: variable.file\n${OPEN_ACCESS}${POLICIES}`,
+    "named.yaml": `host: named.file\n${OPEN_ACCESS}${POLICIES}`,
   };
   await inDirectory(files, async (directory) => {
     const loadWithConfigOption = async (file: string | undefined, environment: Environment) => {

@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
 import { test } from "vitest";
+import { OPEN_ACCESS } from "./config/support.ts";
 import { startWithAllPorts } from "./raw-connections.ts";
 
 test("a forward auth endpoint accepts 60 kB of cookies", async (context) => {
@@ -44,7 +45,7 @@ test("large headers of a proxy's clients end its connection in order, and never 
 test('with the host "::", every port accepts IPv6 and IPv4', async (context) => {
   const { service } = await startWithAllPorts(context, {
     needsToken: false,
-    extraYaml: 'host: "::"',
+    extraYaml: `host: "::"\n${OPEN_ACCESS}`,
   });
   const hasIpv6 = Object.values(networkInterfaces())
     .flat()

@@ -245,7 +245,10 @@ test("every command works", async (t) => {
 /** Writes the file to a directory that containers mount. */
 function configure(yaml: string): string {
   const place = mkdtempSync(join(directory, "configuration-"));
-  writeFileSync(join(place, "tidegate.yaml"), yaml);
+  writeFileSync(
+    join(place, "tidegate.yaml"),
+    `access: { anonymous: { permissions: [check, reserve] } }\n${yaml}`,
+  );
   return place;
 }
 

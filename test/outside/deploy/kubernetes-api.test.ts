@@ -76,7 +76,8 @@ test("an upgrade with wrong settings fails with the reason, and changes nothing"
   await redis.client.config("SET", "requirepass", "hunter2");
   const url = `redis://:hunter2@127.0.0.1:${redis.port}`;
   const upgrade = `helm upgrade --install tidegate deploy/helm --set counts.redisUrl=${url}`;
-  const wrongConfig = `${upgrade} --set-json 'config="policies: { api: { limits: [5] } }"'`;
+  const access = "access: { anonymous: { permissions: check } }";
+  const wrongConfig = `${upgrade} --set-json 'config="{ ${access}, policies: { api: { limits: [5] } } }"'`;
 
   await inCluster(terminal, async (run) => {
     const objects = () => run("kubectl get deployment,configmap,secret tidegate -o yaml");

@@ -8,7 +8,7 @@ import { spawnSync } from "node:child_process";
 import { startTidegate, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
-import { inDirectory } from "../../../packages/server/test/config/support.ts";
+import { inDirectory, OPEN_ACCESS } from "../../../packages/server/test/config/support.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 import { brokenReferences, type KubernetesObject } from "./kubernetes-references.ts";
 
@@ -17,8 +17,11 @@ const REDIS = ["--set", "counts.redisSecret=my-redis"];
 const POLICIES =
   "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
 const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, permissions: check } } }";
-/** The arguments that set `config` to POLICIES and `text`. */
-const withConfig = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
+/** The arguments that set `config` to POLICIES and `text`, with OPEN_ACCESS unless that has callers. */
+function withConfig(text: string) {
+  const config = (text.startsWith("access:") ? "" : OPEN_ACCESS) + POLICIES + text;
+  return ["--set-json", `config=${JSON.stringify(config)}`];
+}
 const SECURE = [
   "--set",
   "counts.gossipSecret=my-peers,data.volumeClaim=my-claim,monitoring.serviceMonitor=true",
@@ -354,7 +357,11 @@ test("the alerts and the dashboard are those of deploy/helm/monitoring", () => {
 });
 
 test("limits that come by xDS need no policies", () => {
-  const args = [...REDIS, "--set-json", 'config="envoy: { xds: { url: http://a:1, nodeId: a } }"'];
+  const args = [
+    ...REDIS,
+    "--set-json",
+    `config=${JSON.stringify(`${OPEN_ACCESS}envoy: { xds: { url: http://a:1, nodeId: a } }`)}`,
+  ];
   const { status, stderr } = execute("helm", ["template", "tidegate", "deploy/helm", ...args]);
   assert.equal(status, 0, stderr);
 });
@@ -404,6 +411,11 @@ const REJECTED = [
     message: /'\/replicas': got string, want integer/,
   },
   // A wrong `config`.
+  {
+    name: "a config without access",
+    args: [...REDIS, "--set-json", `config=${JSON.stringify(POLICIES)}`],
+    message: /config must have access: .* add access: \{ anonymous/,
+  },
   {
     name: "a store in the limits",
     args: [...REDIS, "--set", "config=store: redis://x"],

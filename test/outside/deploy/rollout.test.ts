@@ -19,6 +19,7 @@ function configurationOf(drivers: readonly Driver[], { hasRedis }: { hasRedis: b
   const limits = [{ algorithm: "token-bucket", capacity: LIMIT, refill: "1/d" }];
   const names = [...BALANCED, "envoy", "quota", ...drivers.map(({ name }) => name)];
   return {
+    access: { anonymous: { permissions: ["check", "reserve"] } },
     policies: Object.fromEntries(
       names.map((name) => [name, { limits, timeout: hasRedis ? "1s" : undefined }]),
     ),

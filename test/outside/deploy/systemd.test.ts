@@ -46,6 +46,7 @@ test("the unit is exposed little, as systemd rates it", { skip: withoutSystemd }
 /** Gossip needs the most of the system: it resolves names, and looks for the address of this machine. */
 const CONFIGURATION = `
 host: 0.0.0.0
+access: { anonymous: { permissions: [check, reserve] } }
 coordination: gossip
 peers:
   members: [localhost]

@@ -11,4 +11,11 @@ export interface UpgradeStep {
   readonly after: string;
 }
 
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  {
+    changelog: "give the file `access`",
+    file: "docs/recipes/regions.md",
+    before: "host: 0.0.0.0\n",
+    after: "host: 0.0.0.0\naccess: { anonymous: { permissions: [check, reserve] } }\n",
+  },
+];

@@ -33,7 +33,7 @@ import { requiresCertificate, type TlsSettings } from "./tls-settings.ts";
 
 /** For a service that only trusted callers can reach. */
 const TRUSTED_GRANT: Grant = { permissions: ["check", "hold"] };
-/** For a service that strangers can reach. They must not undo a count, lift a limit or lock a key out. */
+/** For the example policies, if strangers can reach them. They must not undo a count, or lock a key out. */
 const PUBLIC_GRANT: Grant = { permissions: ["check", "reserve"] };
 /** For `tidegate ratelimit`. Like envoyproxy/ratelimit, that command is open to all, but takes no refunds. */
 const CHECK_GRANT: Grant = { permissions: ["check"] };
@@ -41,6 +41,7 @@ const CHECK_GRANT: Grant = { permissions: ["check"] };
 const ANONYMOUS_PERMISSIONS = PERMISSIONS.filter(
   (permission) => permission !== "read" && permission !== "admin",
 );
+const TRUSTED_NETWORK = "access: { anonymous: { permissions: [check, reserve] } }";
 const CALLER_EXAMPLE = "{ tokenVariable: SHOP_TOKEN, permissions: [check] }";
 
 /** The keys of a grant that may have these permissions. */
@@ -106,7 +107,7 @@ const schema = {
   access: optional(section(entries, `{ callers: { shop: ${CALLER_EXAMPLE} } }`), {
     reloads: true,
     description: "[callers, their tokens and their permissions](access.md)",
-    otherwise: "checks are open",
+    otherwise: "checks are open, and `host` must be a loopback address",
   }),
 };
 
@@ -133,21 +134,26 @@ export function findAnonymousGrant(
   const { access } = settings;
   if (hasOwnAccess(settings)) return access?.anonymous;
 
-  const isTrusted = isLoopback(exposure.host) || requiresCertificate(exposure);
-  return access?.anonymous ?? (isTrusted ? TRUSTED_GRANT : PUBLIC_GRANT);
+  return access?.anonymous ?? (admitsStrangers(exposure) ? PUBLIC_GRANT : TRUSTED_GRANT);
+}
+
+function admitsStrangers(exposure: Exposure): boolean {
+  return !isLoopback(exposure.host) && !requiresCertificate(exposure);
 }
 
 export const accessFeature = {
   schema,
   complete: completeAccess,
-  check({ access, policies }, loading) {
+  check(settings, loading) {
+    const { access, policies } = settings;
+    requireOwnAccess(settings, loading);
     checkCertificateCallers(access?.callers ?? {}, loading);
 
     // With xDS or applications, further policies arrive at run time.
     const hasAllPolicies = !loading.isSet("envoy.xds") && !loading.isSet("applications");
     if (hasAllPolicies) warnOfUnmatchedPatterns(access, Object.keys(policies), loading);
   },
-} satisfies Feature<AccessSettings & { readonly policies: object }>;
+} satisfies Feature<AccessSettings & Exposure & { readonly policies: object }>;
 
 /** Adds the tokens from the environment, and the permissions of anonymous callers of `tidegate ratelimit`. */
 function completeAccess({ access }: AccessSettings, loading: Loading): Partial<AccessSettings> {
@@ -162,6 +168,20 @@ function completeAccess({ access }: AccessSettings, loading: Loading): Partial<A
     return { access: { anonymous: CHECK_GRANT, callers: allCallers, isDefault: true } };
 
   return admin === undefined ? {} : { access: { callers: allCallers, isDefault: true } };
+}
+
+/**
+ * Even `check` lets a stranger use up any key's limit, and add units to a bill. The service refuses to start, instead
+ * of answering 401, because proxies allow requests after an error: an upgrade would switch their limits off.
+ */
+function requireOwnAccess(settings: AccessSettings & Exposure, loading: Loading): void {
+  const { isBuiltIn, translated, hasOnlyAdminPort } = loading.sources;
+  const isExempt = isBuiltIn || hasOnlyAdminPort || translated !== undefined;
+  if (isExempt || loading.isSet("access") || !admitsStrangers(settings)) return;
+
+  const wrong = `must be set, because other machines can reach ${show(settings.host)}`;
+  const remedy = `list your callers as in docs/access.md, or if you trust the whole network, add ${TRUSTED_NETWORK}`;
+  loading.report("access", { wrong, remedy }, "host");
 }
 
 function checkCertificateCallers(callers: Callers, loading: Loading): void {

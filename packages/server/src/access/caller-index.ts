@@ -1,11 +1,6 @@
 // The callers of the section `access`, arranged for the lookups of each call.
 
-import {
-  type AccessSettings,
-  type Exposure,
-  findAnonymousGrant,
-  hasOwnAccess,
-} from "./access-settings.ts";
+import { type AccessSettings, type Exposure, findAnonymousGrant } from "./access-settings.ts";
 import {
   ANONYMOUS,
   type Caller,
@@ -19,7 +14,7 @@ import { hashToken, isSameSecret } from "./token.ts";
 const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
 
 export class CallerIndex {
-  /** Whether access is not configured. Then an unknown token is ignored, as it may be meant for a backend. */
+  /** Whether all callers are anonymous. Then an unknown token is ignored, as it may be meant for a backend. */
   readonly isOpen: boolean;
   readonly allowsAnonymous: boolean;
   readonly anonymous: Caller;
@@ -33,7 +28,7 @@ export class CallerIndex {
     const callers = Object.entries(settings.access?.callers ?? {});
     const anonymousGrant = findAnonymousGrant(settings, exposure);
     const grantsForAll = anonymousGrant === undefined ? [] : [anonymousGrant];
-    this.isOpen = callers.length === 0 && !hasOwnAccess(settings);
+    this.isOpen = callers.length === 0 && anonymousGrant !== undefined;
     this.allowsAnonymous = anonymousGrant !== undefined;
     this.anonymous = createCaller(ANONYMOUS, grantsForAll);
 

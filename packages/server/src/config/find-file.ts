@@ -21,6 +21,8 @@ export interface LoadOptions extends HeapTarget {
   readonly directory: string;
   /** The settings that `tidegate ratelimit` has translated from variables. The file overrides them. */
   readonly translated?: object | undefined;
+  /** Set by `tidegate dashboard`, which takes no checks. */
+  readonly hasOnlyAdminPort?: boolean | undefined;
 }
 
 export type FoundFile = {

@@ -52,6 +52,10 @@ export interface Sources extends HeapTarget {
   readonly directory: string;
   /** Set by `tidegate ratelimit`. `data` includes these settings. */
   readonly translated?: object | undefined;
+  /** Set by `tidegate dashboard`, which takes no checks. */
+  readonly hasOnlyAdminPort?: boolean | undefined;
+  /** Whether `data` has our defaults, such as the example policies, because the user has no file. */
+  readonly isBuiltIn?: boolean | undefined;
 }
 
 /** The state of one load. Features receive it, ask it where a value came from, and add their findings to it. */

@@ -134,6 +134,12 @@ for (const [settings, mayRefund] of [
   });
 }
 
+test("if `access` names no callers, a token for a backend is ignored, as without `access`", () => {
+  const access = { anonymous: { permissions: ["check" as const] }, callers: {} };
+  const settings = { ...TEST_CONFIGURATION, host: "::", access };
+  assert.equal(new CallerIndex(settings, settings, () => "").isOpen, true);
+});
+
 test("a reloaded `host` allows no refunds, because the ports stay as they are", () => {
   const settings = { ...TEST_CONFIGURATION, ...WITHOUT_ACCESS };
   const access = new Access(settings, createFakeLimiter(), contextWith(createLogLines()));

@@ -12,6 +12,9 @@ import {
   loadConfiguration,
 } from "../../src/configuration.ts";
 
+/** A file needs such a line if its `host` is not a loopback address. */
+export const OPEN_ACCESS = "access: { anonymous: { permissions: [check, reserve] } }\n";
+
 /** Loads bytes as the file `f.yaml`, and returns its problems, formatted. */
 export function problemsOf(content: string | Uint8Array): Promise<string[]> {
   return inDirectory({ "f.yaml": content }, async (directory) =>

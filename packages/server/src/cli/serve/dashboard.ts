@@ -22,5 +22,9 @@ export function dashboard(options: DashboardOptions, context: Context): Promise<
     ...(prefix && { TIDEGATE_REDIS_PREFIX: prefix }),
     ...(port !== undefined && { TIDEGATE_ADMIN_PORT: `${port}` }),
   };
-  return serve(options, { ...context, environment }, { frontends: [["admin", adminFrontend]] });
+  return serve(
+    options,
+    { ...context, environment },
+    { hasOnlyAdminPort: true, frontends: [["admin", adminFrontend]] },
+  );
 }

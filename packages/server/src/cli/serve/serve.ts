@@ -25,6 +25,7 @@ export interface ServeOptions {
 interface Variant {
   /** Settings from the variables of envoyproxy/ratelimit. */
   readonly translated?: object;
+  readonly hasOnlyAdminPort?: boolean;
   readonly warnings?: readonly string[];
   readonly frontends: FrontendList;
 }
@@ -57,7 +58,8 @@ export async function serve(
   const stopped = stopSignal(() => reload());
 
   // The code of the service loads while the configuration is read.
-  const loadOptions = { file, environment, directory, translated: variant?.translated };
+  const { translated, hasOnlyAdminPort } = variant ?? {};
+  const loadOptions = { file, environment, directory, translated, hasOnlyAdminPort };
   const [loaded, { startWithFrontends }] = await Promise.all([
     loadAtStart(loadOptions),
     import("../../service.ts"),
@@ -98,7 +100,7 @@ export async function serve(
   );
   reload = follower.reload;
 
-  const replacesRatelimit = Boolean(variant?.translated);
+  const replacesRatelimit = Boolean(translated);
   if (banner || (stdout.isTTY && !replacesRatelimit)) {
     stdout.write(await createBanner(service, { configuration, file: loaded.file, hasPortOption }));
   }

@@ -99,6 +99,7 @@ test("a configuration with gossip lists the peers without the secret", async () 
   const yaml = `coordination: gossip
 region: eu
 host: 0.0.0.0
+access: { anonymous: { permissions: [check, reserve] } }
 peers: { members: [a, b, c, d, e, f], secret: hunter2-hunter2-hunter2 }
 policies: { api: { limits: [{ algorithm: fixed-window, limit: 5, window: 1s }] } }
 `;
@@ -113,6 +114,7 @@ policies: { api: { limits: [{ algorithm: fixed-window, limit: 5, window: 1s }] }
 
   Listens   0.0.0.0, ports 8080 (HTTP), 8081 (gRPC), 8082 (admin)
   Store     memory of each node, saved in files
+  Callers   anonymous: check, reserve for all policies
   Peers     0.0.0.0:8083, signed
             a:8083, b:8083, c:8083, d:8083, e:8083 and 1 more
   Region    eu
