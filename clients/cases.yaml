@@ -3,6 +3,7 @@
 # A case is a list of steps. A step may also have these fields:
 # - `expect` lists fields of the result, or paths such as `limits.0.used`. A string between slashes is a pattern.
 # - `times` repeats the step.
+# - `except` names a language whose clients leave the step out.
 # - `eventually` tries the step until it passes.
 #
 # The runner starts the services, and controls each client through a small program, its driver. The driver reads each
@@ -51,6 +52,7 @@
 #                                 step withhold. answerSoFar passes them on, and answer also all later ones
 #   scheduleMany                  schedules count jobs whose work ends at once, taking the requests in each in turn
 #   outcomes                      counts those jobs that are allowed or waiting
+#   elapsed                       bounds the time since the case began
 #   inFlight                      bounds the number of reserve calls that gathering has held at one time
 #
 # `gathering` holds each call until the client has stopped sending, so that a slow machine gets the same count.
@@ -149,6 +151,12 @@ policies:
     limits: [{ name: running, algorithm: concurrency, limit: 500, ttl: 10m }]
   steady:
     limits: [{ name: rate, algorithm: leaky-bucket, rate: 40/s, queue: 10 }]
+  five-a-second:
+    limits: [{ name: rate, algorithm: leaky-bucket, rate: 5/s, queue: 20 }]
+  guesses:
+    blockFor: 1d
+    limits: [{ name: guesses, algorithm: token-bucket, capacity: 5, refill: 5/h }]
+  forgetful: { <<: *two, idTtl: 100ms }
   billed:
     limits:
       - { name: burst, algorithm: token-bucket, capacity: 5000, refill: 1/d }
@@ -1161,8 +1169,92 @@ cases:
     - service: mend
     - { ping: {}, eventually: true, expect: {} }
     - { usage: { policy: model }, expect: { limits.0.used: 1, limits.1.used: 9000, limits.1.held: 0 } }
-    - { check: { policy: billed, cost: 7, id: repeated }, expect: { allowed: true, source: local } }
+    - { check: { policy: billed, cost: 7, id: repeated }, expect: { allowed: true, source: fallback } }
+    - { direct: { check: { policy: billed, cost: 7, id: repeated } }, expect: { allowed: true } }
     - { usage: { requests: [{ policy: billed }, { policy: many }] }, expect: { 0.limits.1.used: 310, 1.limits.0.used: 1 } }
+
+  a list that the fallback has allowed counts once if it is repeated after the outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: refuse
+    - &list-with-id
+      check: { requests: [{ policy: billed, cost: 100 }, { policy: many }], id: list }
+      expect: { allowed: true, source: fallback }
+    - service: mend
+    - { ping: {}, eventually: true, expect: {} }
+    - { usage: { policy: billed }, expect: { limits.1.used: 100 } }
+    - *list-with-id
+    - { usage: { requests: [{ policy: billed }, { policy: many }] }, expect: { 0.limits.1.used: 100, 1.limits.0.used: 1 } }
+    - { check: { requests: [{ policy: billed, cost: 100 }, { policy: many }], id: another }, expect: { source: local } }
+
+  a reservation that the fallback has settled counts once if it is repeated after the outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: refuse
+    - { reserve: { policy: billed, cost: 100, id: job }, expect: { allowed: true, source: fallback } }
+    - { settle: { used: 30 }, expect: { settled: true } }
+    - service: mend
+    - { ping: {}, eventually: true, expect: {} }
+    # Python chooses the id of each reservation itself.
+    - { reserve: { policy: billed, cost: 100, id: job }, except: python, expect: { allowed: true, source: fallback } }
+    - { settle: { used: 30 }, except: python, expect: { settled: true } }
+    - { usage: { policy: billed }, expect: { limits.1.used: 30, limits.1.held: 0 } }
+
+  one id takes one unit in an outage, also if its first answers are lost:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { policy: guesses, id: once }, times: 10, expect: { allowed: true, remaining: 4 } }
+    - { check: { policy: guesses, id: twice }, expect: { allowed: true, remaining: 3 } }
+
+  an id is forgotten after the policy's idTtl:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: refuse
+    - { check: { policy: forgetful, id: once }, expect: { allowed: true, remaining: 1 } }
+    - { check: { policy: forgetful, id: once }, eventually: true, expect: { allowed: true, remaining: 0 } }
+
+  blockFor blocks a key in an outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: refuse
+    - { check: { policy: guesses }, times: 5, expect: { allowed: true } }
+    - { peek: { policy: guesses }, expect: { allowed: false, retryAfterMs: '/^\d{6}$/' } }
+    - { check: { policy: guesses }, expect: { allowed: false, retryAfterMs: '/^86\d{6}$/' } }
+    - { refund: { policy: guesses, cost: 5 }, expect: { source: fallback } }
+    - { check: { policy: guesses }, times: 14, expect: { allowed: false, limitName: blocked } }
+    - { check: { policy: guesses, key: another }, expect: { allowed: true } }
+
+  neither held units nor a cost above the limit start a block in an outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: refuse
+    - { check: { policy: guesses, cost: 6 }, expect: { allowed: false, retryAfterMs: null } }
+    - { reserve: { policy: guesses, cost: 5 }, expect: { allowed: true } }
+    - { check: { policy: guesses }, expect: { allowed: false } }
+    - { settle: { used: 1 }, expect: { settled: true } }
+    - { check: { policy: guesses }, expect: { allowed: true, remaining: 3 } }
+
+  a leaky bucket delays requests in an outage, and its jobs wait for their turn:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: refuse
+    - { check: { policy: queue }, expect: { allowed: true, delayMs: 0 } }
+    - { check: { requests: [{ policy: queue }, { policy: once }] }, expect: { allowed: true, delayMs: '/^3[56]\d{5}(\.|$)/' } }
+    - { check: { policy: queue }, expect: { allowed: false } }
+    - scheduleMany: { count: 16, each: [{ policy: hourly }] }
+    - { outcomes: {}, eventually: true, expect: { allowed: 1, waiting: 15 } }
+    - { peek: { policy: hourly }, expect: { allowed: true, delayMs: '/^3[56]\d{5}(\.|$)/' } }
+    - close: { timeoutMs: 600000 }
+    - { outcomes: {}, eventually: true, expect: { allowed: 1, waiting: 0 } }
+
+  16 jobs at 5 a second take 3 s in an outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: refuse
+    - scheduleMany: { count: 16, each: [{ policy: five-a-second }] }
+    - { outcomes: {}, eventually: true, expect: { allowed: 16 } }
+    - elapsed: { atLeastMs: 3000 }
 
   a reset in an outage refunds only the units that the client has seen:
     - open: { url: [counted] }

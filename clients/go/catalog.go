@@ -22,8 +22,9 @@ type limitsByPlan = map[string][]limit.Spec
 
 // A policy has the settings that matter during an outage.
 type policy struct {
-	OnStoreFailure FailureMode
-	Shadow         bool
+	OnStoreFailure  FailureMode
+	Shadow          bool
+	BlockFor, IDTTL string // durations as the service's file writes them; empty if they are not set
 }
 
 // policyFor returns the name of the policy that decides a request.

@@ -50,6 +50,10 @@ func (c *Client) decide(ctx context.Context, call decisionCall) (*Reservation, e
 		return nil, err
 	}
 
+	if repeated := c.fallback.repeat(call); repeated != nil {
+		return c.link(repeated, call), nil
+	}
+
 	// The call counts towards its keys until it ends. If they have many open calls, it goes to a separate queue.
 	class, leave := c.hotKeys.enter(call.requests)
 	callTicket := c.dispatch(call, outgoingCall{ctx: ctx, encoded: encoded, isList: len(call.requests) > 1}, class)
@@ -96,11 +100,14 @@ func (c *Client) finishDecision(call decisionCall, callTicket ticket) (*Reservat
 	if err != nil {
 		return nil, err
 	}
+	return c.link(reservation, call), nil
+}
 
-	// Close waits for the work of a reservation, and its settlement wakes the jobs that wait for the same keys.
+// link lets Close wait for the work of a reservation, and lets its settlement wake the jobs with the same keys.
+func (c *Client) link(reservation *Reservation, call decisionCall) *Reservation {
 	reservation.runningJobs = &c.runningJobs
 	reservation.onSettled = func() { c.queues.wake(call.requests) }
-	return reservation, nil
+	return reservation
 }
 
 // readReservation decodes the service's answer to a call that has ended.

@@ -3,13 +3,13 @@ package tidegate
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
 	"tidegate/internal/backlog"
 	"tidegate/internal/bucket"
 	"tidegate/internal/limit"
+	"tidegate/internal/millis"
 )
 
 // A fallback decides without the service, by the FailureMode of each policy in the catalog, which is the client's copy
@@ -20,8 +20,9 @@ type fallback struct {
 	answers         *lastAnswers
 	reporter        *reporter
 
-	mu      sync.Mutex
-	buckets *bucket.Store
+	mu         sync.Mutex
+	buckets    *bucket.Store
+	ownAnswers ownAnswers
 }
 
 func newFallback(options Options, owed *reporter) *fallback {
@@ -34,77 +35,119 @@ func newFallback(options Options, owed *reporter) *fallback {
 	}
 }
 
-// decide decides a call that has failed with cause. It charges the requests one by one, and rolls all charges back
-// unless all requests are allowed.
+// decide decides a call that has failed with cause.
 func (f *fallback) decide(policies *catalog, call decisionCall, cause error) (*Reservation, error) {
+	allRules := make([]rules, len(call.requests))
+	for i, request := range call.requests {
+		var err error
+		if allRules[i], err = f.findRules(policies, request); err != nil {
+			return nil, err
+		}
+	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.buckets.MakeRoom()
+	own := f.ownAnswers.find(call)
+	if own == nil {
+		own = f.take(policies, call, allRules, cause)
+		if call.method == methodPeek || !own.decision.Allowed {
+			own.hold.rollBackLocked()
+			return &Reservation{Decision: own.decision}, nil
+		}
+		if !slices.ContainsFunc(allRules, rules.isCounted) {
+			return &Reservation{Decision: own.decision}, nil
+		}
+		if call.method != methodCheck {
+			own.hold.openLocked()
+		}
+		f.ownAnswers.add(call, own, allRules)
+	}
 
-	var parts []*Decision
-	hold := &localHold{mu: &f.mu}
-	served := make([]*backlog.Sum, len(call.requests))
 	// The service may have charged the same call, and no unit may count twice. But one with a newID is cancelled there.
 	_, isLost := errors.AsType[lostAnswerError](cause)
 	mayBeCharged := isLost && call.newID == ""
-	for i, request := range call.requests {
-		rules, err := f.findRules(policies, request)
-		if err != nil {
-			hold.rollBackLocked()
-			return nil, err
-		}
-
-		var charges []charge
-		decision, isDecided := f.decideWithoutCounting(policies, request, rules, cause)
-		if !isDecided {
-			decision, charges = f.localRequest(request, rules).take(f.buckets, call.method)
-		}
-		parts = append(parts, &decision)
-		hold.charges = append(hold.charges, charges)
-		if rules.isCounted() && !mayBeCharged {
-			served[i] = new(newSum(keyBody(request), amountsOf(request.Cost), call.idOfSum(i)))
-		}
+	if !own.isOwed && !mayBeCharged {
+		own.isOwed = true
+		own.hold.owed = f.owe(call, allRules)
 	}
-
-	reservation := &Reservation{Decision: strictest(parts)}
-	if len(parts) > 1 {
-		reservation.Parts = parts
-	}
-	if call.method == methodPeek || !reservation.Allowed {
-		hold.rollBackLocked()
-		return reservation, nil
-	}
-
-	hold.owed = f.owe(call, served)
-	if hold.owed != nil {
-		reservation.extendInterval = hold.owed.ttl / extensionsPerTTL
-	}
-	if !hold.isEmpty() {
-		reservation.hold = hold
-	}
-	return reservation, nil
+	return own.reservation(), nil
 }
 
-// owe adds the units of an allowed call to the backlog. Those of a reservation wait in the result for its settlement.
-func (f *fallback) owe(call decisionCall, served []*backlog.Sum) *openReservation {
-	counted := slices.DeleteFunc(slices.Clone(served), func(sum *backlog.Sum) bool { return sum == nil })
-	if call.method == methodReserve && len(counted) > 0 {
-		id, ttl := call.idAndTTL()
-		return f.reporter.open.open(id, ttl, served)
+// repeat returns the result of an earlier call with the same ID, if the service would count that call again. Otherwise
+// it returns nil.
+func (f *fallback) repeat(call decisionCall) *Reservation {
+	if id, _ := call.idAndTTL(); id == "" {
+		return nil
 	}
-	for _, sum := range counted {
-		f.reporter.owe(*sum)
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if own := f.ownAnswers.find(call); own != nil && own.isOwed {
+		return own.reservation()
 	}
 	return nil
 }
 
-// idOfSum returns the ID for the units of a request. Under that of its call, the service expects a single check.
-func (call decisionCall) idOfSum(index int) string {
-	id, _ := call.idAndTTL()
-	if id != "" && (call.method == methodReserve || len(call.requests) > 1) {
-		return fmt.Sprintf("%s#%d", id, index)
+// take charges the requests one by one. The result has their charges even after a denial.
+func (f *fallback) take(policies *catalog, call decisionCall, allRules []rules, cause error) *ownAnswer {
+	f.buckets.MakeRoom()
+
+	var parts []*Decision
+	hold := &localHold{mu: &f.mu}
+	for i, request := range call.requests {
+		var charges []charge
+		decision, isDecided := f.decideWithoutCounting(policies, request, allRules[i], cause)
+		if !isDecided {
+			decision, charges = f.count(call, request, allRules[i])
+		}
+		parts = append(parts, &decision)
+		hold.charges = append(hold.charges, charges)
 	}
-	return id
+
+	own := &ownAnswer{decision: strictest(parts), hold: hold}
+	if len(parts) > 1 {
+		own.decision.Parts = parts
+	}
+	return own
+}
+
+// count decides by the counts in this process. Under blockFor, a key that exceeds a limit is blocked.
+func (f *fallback) count(call decisionCall, request Request, r rules) (Decision, []charge) {
+	local := f.localRequest(request, r)
+	isExceeded := r.blockFor > 0 && call.method != methodPeek && local.isExceeded(f.buckets)
+	decision, charges := local.take(f.buckets, call)
+	if !isExceeded || decision.Allowed || decision.RetryAfter == Never {
+		return decision, charges
+	}
+
+	f.answers.block(request, r.blockFor)
+	return decision.deniedFor(max(decision.RetryAfter, r.blockFor)), charges
+}
+
+// owe adds the units of an allowed call to the backlog. Those of a reservation wait in the result for its settlement.
+func (f *fallback) owe(call decisionCall, allRules []rules) *openReservation {
+	id, ttl := call.idAndTTL()
+	// The service can recognise only a single check by the ID of its sum.
+	var idOfSum string
+	if call.method != methodReserve && len(call.requests) == 1 {
+		idOfSum = id
+	}
+
+	served := make([]*backlog.Sum, len(call.requests))
+	for i, request := range call.requests {
+		if allRules[i].isCounted() {
+			served[i] = new(newSum(keyBody(request), amountsOf(request.Cost), idOfSum))
+		}
+	}
+	if call.method == methodReserve {
+		return f.reporter.open.open(id, ttl, served)
+	}
+	for _, sum := range served {
+		if sum != nil {
+			f.reporter.owe(*sum)
+		}
+	}
+	return nil
 }
 
 // correct counts the true cost of a reservation, whose estimate is in the last answer, until the service is back.
@@ -202,6 +245,11 @@ func (f *fallback) findRules(policies *catalog, request Request) (rules, error) 
 	settings := policies.Policies[name]
 	mode := cmp.Or(f.forcedMode, settings.OnStoreFailure, Local)
 	common := rules{policy: name, mode: mode, isShadow: settings.Shadow, limits: limits}
+	common.idTTL = millis.Duration(limit.ParseDurationMs(cmp.Or(settings.IDTTL, defaultIDTTL)))
+	// A key over its share may be far below its limit.
+	if mode == Local {
+		common.blockFor = millis.Duration(limit.ParseDurationMs(settings.BlockFor))
+	}
 	return f.withOwnLimits(request, common), nil
 }
 

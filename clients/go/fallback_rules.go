@@ -3,6 +3,7 @@ package tidegate
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"tidegate/internal/limit"
 )
@@ -14,7 +15,9 @@ type rules struct {
 	isShadow bool
 	limits   []limit.Spec // without the soft ones, which deny nothing
 
-	isUnlimited bool // an override exempts the key
+	isUnlimited bool          // an override exempts the key
+	blockFor    time.Duration // for how long a key is blocked once it exceeds a limit
+	idTTL       time.Duration // for how long a call with an ID can be repeated
 }
 
 // isCounted reports whether the service is owed the units that the fallback serves. That includes those of soft limits.

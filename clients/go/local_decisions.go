@@ -79,9 +79,16 @@ func (d Decision) deniedAsUnavailable(source string) Decision {
 	return d
 }
 
-// strictest returns the decision with the longest wait, and among those the one with the fewest remaining units.
+// strictest returns the decision with the longest wait, and among those the one with the fewest remaining units. If
+// it is allowed, it gets the longest delay of all.
 func strictest(decisions []*Decision) Decision {
-	return *slices.MinFunc(decisions, func(a, b *Decision) int {
+	result := *slices.MinFunc(decisions, func(a, b *Decision) int {
 		return cmp.Or(cmp.Compare(b.RetryAfter, a.RetryAfter), cmp.Compare(a.Remaining, b.Remaining))
 	})
+	for _, decision := range decisions {
+		if result.Allowed {
+			result.Delay = max(result.Delay, decision.Delay)
+		}
+	}
+	return result
 }

@@ -13,38 +13,52 @@ type localHold struct {
 	mu      *sync.Mutex      // of the fallback, which guards the buckets
 	charges [][]charge       // by request
 	owed    *openReservation // nil unless the service is owed its final cost
+	isOpen  bool
 }
 
 func (h *localHold) extend() (isHeld bool, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if h.owed != nil {
 		h.owed.extend()
 	}
 	return true, nil
 }
 
+// openLocked marks the units as held, until they are settled.
+func (h *localHold) openLocked() {
+	h.isOpen = true
+	for _, c := range slices.Concat(h.charges...) {
+		c.bucket.Held += c.amount
+	}
+}
+
+// settle corrects the charges only once, although a call that is repeated under its ID returns the same hold.
 func (h *localHold) settle(settlement Settlement) (Receipt, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.settleLocked(settlement)
 	if h.owed != nil {
 		h.owed.settle(settlement)
+	}
+	if !h.isOpen {
+		return Receipt{Settled: true}, nil
+	}
+
+	h.isOpen = false
+	for i, charges := range h.charges {
+		for _, c := range charges {
+			c.bucket.Held -= c.amount
+			c.settle(settlement.usedBy(i))
+		}
 	}
 	return Receipt{Settled: true}, nil
 }
 
-// rollBackLocked returns all units and permits.
-func (h *localHold) rollBackLocked() { h.settleLocked(Settlement{Used: Units(0)}) }
-
-func (h *localHold) settleLocked(settlement Settlement) {
-	for i, charges := range h.charges {
-		for _, c := range charges {
-			c.settle(settlement.usedBy(i))
-		}
+// rollBackLocked returns all units and permits of a denied call.
+func (h *localHold) rollBackLocked() {
+	for _, c := range slices.Concat(h.charges...) {
+		c.settle(Units(0))
 	}
-}
-
-func (h *localHold) isEmpty() bool {
-	return h.owed == nil && !slices.ContainsFunc(h.charges, func(charges []charge) bool { return len(charges) > 0 })
 }
 
 // A charge is the units that a request has taken from one bucket.

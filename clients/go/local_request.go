@@ -24,7 +24,9 @@ type localRequest struct {
 
 // take charges the request to each limit that allows it, and returns those charges even after a denial. The caller
 // keeps or rolls back the charges of a whole list together.
-func (r localRequest) take(store *bucket.Store, m method) (Decision, []charge) {
+//
+// A leaky bucket allows a request with a delay. A waiting job holds nothing, so it is denied until its turn.
+func (r localRequest) take(store *bucket.Store, call decisionCall) (Decision, []charge) {
 	var decisions []*Decision
 	var charges []charge
 	for _, l := range r.limits {
@@ -36,8 +38,15 @@ func (r localRequest) take(store *bucket.Store, m method) (Decision, []charge) {
 
 		b := r.refilledBucket(store, l)
 		decision := r.decide(l, b, amount)
+		if decision.Allowed && l.IsLeakyBucket() && amount > 0 {
+			if delay := max(time.Until(b.RefilledAt(b.Used)), 0); delay > 0 && call.hint != nil {
+				decision = decision.deniedFor(delay)
+			} else {
+				decision.Delay = delay
+			}
+		}
 		// A check needs a free permit, but does not take it, because it is never settled.
-		leavesPermit := m == methodCheck && l.HasPermits()
+		leavesPermit := call.method == methodCheck && l.HasPermits()
 		if decision.Allowed && !leavesPermit {
 			decision.Remaining -= min(amount, r.share(l))
 			charges = append(charges, charge{limit: l, bucket: b, amount: amount, share: r.share(l)})
@@ -50,6 +59,16 @@ func (r localRequest) take(store *bucket.Store, m method) (Decision, []charge) {
 		c.bucket.Used += float64(c.amount)
 	}
 	return strictest(decisions), charges
+}
+
+// isExceeded reports whether a limit would deny the request even if all open reservations were settled at no cost.
+func (r localRequest) isExceeded(store *bucket.Store) bool {
+	for l, b := range r.ownBuckets(store) {
+		if amount := amountOf(r.cost, l.Unit); amount > 0 && b.Used > float64(l.Limit+b.Held-amount) {
+			return true
+		}
+	}
+	return false
 }
 
 // refund returns the cost of the request. Permits stay taken, and so do the units of a bucket that keys share.

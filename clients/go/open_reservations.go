@@ -98,7 +98,7 @@ func (r *openReservation) endLocked(settlement Settlement, next reservationState
 		sum := *estimate
 		sum.Amounts = settledAmounts(estimate.Amounts, settlement.usedBy(i))
 		if r.state == stateExpired {
-			sum.ID, sum.Amounts = "", sum.Amounts.Plus(estimate.Amounts.Negated())
+			sum.Amounts = sum.Amounts.Plus(estimate.Amounts.Negated())
 		}
 		r.table.owe(sum)
 	}

@@ -20,6 +20,7 @@ import { type Driver, type Fields, startDrivers } from "./drivers.ts";
 interface Step extends Fields {
   readonly expect?: Fields;
   readonly times?: number;
+  readonly except?: string;
   readonly eventually?: boolean;
   readonly repeatKey?: number;
 }
@@ -109,7 +110,9 @@ async function changeService(action: string): Promise<void> {
 
 /** A client that has failed takes no further steps of its case. */
 async function takeWithAllClients(clients: readonly ClientRun[], step: Step): Promise<void> {
-  const remaining = clients.filter((client) => client.failure === undefined);
+  const remaining = clients.filter(
+    ({ failure, driver }) => !failure && !(step.except && driver.name.startsWith(step.except)),
+  );
   if (step.burst) {
     // One at a time: the bursts of the others could keep the service from answering a client, which is an outage.
     for (const client of remaining) await takeAndCheck(client, step);
@@ -151,6 +154,8 @@ async function takeStep(client: ClientRun, step: Step): Promise<Fields> {
     }
     case "outcomes":
       return countOutcomes(client);
+    case "elapsed":
+      return assertElapsed(client, fields);
     case "inFlight":
       return assertCallsInFlight(client, fields);
     case "keys":
@@ -209,6 +214,12 @@ function gatheredPathOf(client: ClientRun) {
 /** The requests that passed the proxy and name a policy of this client. */
 function bodiesSentBy({ driver }: ClientRun): string[] {
   return addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
+}
+
+function assertElapsed({ startedMs }: ClientRun, { atLeastMs }: Fields): Fields {
+  const elapsedMs = performance.now() - startedMs;
+  assert.ok(elapsedMs >= Number(atLeastMs), `only ${elapsedMs} ms have passed`);
+  return {};
 }
 
 function assertCallsInFlight(client: ClientRun, { atLeast, atMost }: Fields): Fields {

@@ -14,6 +14,7 @@ import (
 type Bucket struct {
 	Kind Kind
 	Used float64 // up to date after Refill
+	Held int64   // the units of open reservations, which may come back
 
 	refilledUntil  time.Time // Used reflects all refills up to this time
 	unitsPerWindow float64

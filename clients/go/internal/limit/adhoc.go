@@ -95,7 +95,7 @@ func (w writtenLimit) rate() (units, periodMs float64) {
 
 // statedWindowMs returns whichever of the three durations the limit has. The others count as 0.
 func (w writtenLimit) statedWindowMs() float64 {
-	return parseDurationMs(w.Window) + parseDurationMs(w.TTL) + parseDurationMs(w.Per)
+	return ParseDurationMs(w.Window) + ParseDurationMs(w.TTL) + ParseDurationMs(w.Per)
 }
 
 func (w writtenLimit) size() int64 {
@@ -127,11 +127,11 @@ func (w writtenLimit) formatPeriod(ms float64) string {
 func parseRate(rate string) (units, periodMs float64) {
 	amount, period, _ := strings.Cut(normalize(rate), "/")
 	units, _ = strconv.ParseFloat(amount, 64)
-	return units, parseDurationMs(period)
+	return units, ParseDurationMs(period)
 }
 
-// parseDurationMs returns 0 for a value that is no duration.
-func parseDurationMs(value any) float64 {
+// ParseDurationMs returns 0 for a value that is no duration.
+func ParseDurationMs(value any) float64 {
 	written, isString := value.(string)
 	if !isString {
 		ms, _ := value.(float64)

@@ -20,6 +20,9 @@ func (s Spec) HasPermits() bool { return s.Algorithm == "concurrency" }
 // IsFixedWindow reports whether units return at the end of a window, instead of evenly.
 func (s Spec) IsFixedWindow() bool { return s.Algorithm == "fixed-window" }
 
+// IsLeakyBucket reports whether requests wait in a queue, and leave it at an even rate.
+func (s Spec) IsLeakyBucket() bool { return s.Algorithm == "leaky-bucket" }
+
 // IsSliding reports whether each unit returns one window after it was taken.
 func (s Spec) IsSliding() bool {
 	return s.Algorithm == "sliding-window" || s.Algorithm == "sliding-log"

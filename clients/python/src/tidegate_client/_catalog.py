@@ -26,6 +26,8 @@ class Policy(TypedDict, total=False):
 
     onStoreFailure: OnFailure
     shadow: bool
+    blockFor: str
+    idTtl: str
     plans: Json
 
 

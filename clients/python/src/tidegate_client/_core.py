@@ -59,9 +59,15 @@ class Core:
 
     def decide(self, method: str, body: Json) -> Decision:
         """Make a call that returns a decision. If the service does not answer, the fallback decides."""
+        if (repeated := self.repeat(body)) is not None:
+            return repeated
         if method == "reserve":
             body = with_new_id(body)
         return self.finish_decision(method, body, partial(self.remote.call, method, body))
+
+    def repeat(self, body: Json) -> Decision | None:
+        """See Fallback.repeat(). It makes no call."""
+        return self._fallback.repeat(body)
 
     def finish_decision(self, method: str, body: Json, receive: Receive) -> Decision:
         """Return the service's decision of a call, or that of the fallback if there is no answer."""
@@ -76,8 +82,6 @@ class Core:
         decision = parse_decision(answer)
         self._fallback.observe(self.remote.catalog, body, answer, decision)
         if answer["result"].get("ttlMs"):
-            # The caller may have repeated, under its own id, a reservation that the fallback had granted.
-            self._reporter.forget(answer["result"]["id"])
             return with_hold(decision, self._keeper.keep(url, answer["result"]))
         return decision
 
@@ -304,5 +308,5 @@ class Core:
 
 
 def with_new_id(body: Json) -> Json:
-    """Give a reservation an id, unless it has one. With it, the client can settle even if the answer is lost."""
-    return body if "id" in body else body | {"newId": os.urandom(12).hex()}
+    """Give a reservation an id, with which the client can settle even if the answer is lost."""
+    return body | {"newId": os.urandom(12).hex()}

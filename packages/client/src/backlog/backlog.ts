@@ -46,11 +46,6 @@ export interface OwedUnits {
   readonly reset?: true;
 }
 
-/** Returns the id of one request of a list or a reservation. Under the call's own id, the service expects a check. */
-export function idOfPart(id: string | undefined, index: number): string | undefined {
-  return id && `${id}#${index}`;
-}
-
 export class Backlog {
   readonly #clock: Clock;
   #sums = new Map<string, Sum>();

@@ -5,7 +5,6 @@ import type { CheckRequest, Clock, Cost, Used } from "tidegate";
 import type { Timer } from "tidegate/internal";
 import { setNewest } from "tidegate/internal/platform";
 import { add, amountsOf, negate, settledAmountsOf } from "./amounts.ts";
-import { idOfPart } from "./backlog.ts";
 import type { Reporter } from "./reporter.ts";
 
 /** If there are more, the estimate of the oldest is owed early. */
@@ -18,8 +17,6 @@ export interface OpenReservation {
   readonly requests: readonly (CheckRequest | undefined)[];
   readonly servedAtMs: number;
   readonly ttlMs: number;
-  /** Its id, if the caller has chosen that. */
-  readonly ownId: string | undefined;
 }
 
 export class OpenReservations {
@@ -61,13 +58,13 @@ export class OpenReservations {
     if (reservation === undefined) return false;
     this.#expired.delete(id);
 
-    const { requests, servedAtMs, ownId } = reservation;
+    const { requests, servedAtMs } = reservation;
     for (const [index, request] of requests.entries()) {
       if (request === undefined) continue;
 
       const settled = settledAmountsOf(request, usedBy(used, index));
       const amounts = open ? settled : add(settled, negate(amountsOf(request)));
-      this.#reporter.owe({ request, amounts, servedAtMs, id: open && idOfPart(ownId, index) });
+      this.#reporter.owe({ request, amounts, servedAtMs });
     }
     return true;
   }

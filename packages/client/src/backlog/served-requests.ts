@@ -3,7 +3,7 @@
 import { type CheckRequest, type Decision, isCounted } from "tidegate";
 import { LOST, type Sequel } from "../remote-call.ts";
 import { amountsOf, negate } from "./amounts.ts";
-import { idOfPart, type OwedUnits } from "./backlog.ts";
+import type { OwedUnits } from "./backlog.ts";
 
 interface CheckResults {
   readonly ofFallback: Decision;
@@ -37,8 +37,8 @@ export function findOwedForCheck(
     const part = ofService?.parts?.[index] ?? ofService;
     const isCharged = ofService?.allowed && part !== undefined && isCounted(part) && !part.shadow;
     if (served[index] && !isCharged) {
-      const idOfRequest = ofFallback.parts ? idOfPart(id, index) : id;
-      return { request, amounts: amountsOf(request), id: idOfRequest };
+      // The service can recognise only a single check by the id of its sum.
+      return { request, amounts: amountsOf(request), id: ofFallback.parts ? undefined : id };
     }
 
     // A retry under the caller's own id gets the charged answer, and so has paid already.

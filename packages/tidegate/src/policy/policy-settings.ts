@@ -24,7 +24,7 @@ import {
 import { readShare, resolveThresholds } from "./thresholds.ts";
 
 const DEFAULT_NEAR_LIMIT = 0.8;
-const DEFAULT_ID_TTL_MS = 60_000;
+export const DEFAULT_ID_TTL_MS = 60_000;
 /** The longest time that ids and reservations are remembered: a day. */
 export const MAX_RECORD_MS = 86_400_000;
 

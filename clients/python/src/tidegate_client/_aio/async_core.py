@@ -36,7 +36,11 @@ class AsyncCore:
 
     def check(self, body: Json) -> asyncio.Future[Decision]:
         """Make a check, in one HTTP request with the concurrent checks of its policy."""
-        return self._batcher.add(DecisionCall(self._core, "check", body))
+        call = DecisionCall(self._core, "check", body)
+        if (repeated := self._core.repeat(body)) is None:
+            return self._batcher.add(call)
+        call.future.set_result(repeated)
+        return call.future
 
     async def decide(self, method: str, body: Json) -> Decision:
         """Like check(), for any method of Core.decide()."""

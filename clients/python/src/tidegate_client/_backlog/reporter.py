@@ -51,17 +51,13 @@ class Reporter:
     def open(self, name: Hashable, estimates: Estimates) -> None:
         """Track a reservation of the fallback until it is settled."""
         hook_into_multiprocessing()
-        self._open.setdefault(name, estimates)
+        self._open[name] = estimates
 
     def settle(self, name: Hashable, used: Used) -> None:
         """Owe the final cost of a reservation, unless that has happened."""
         for index, estimate in enumerate(self._open.pop(name, ())):
             if estimate is not None:
                 self.owe(replace(estimate, amounts=estimate.amounts.settled(used_by(used, index))))
-
-    def forget(self, name: Hashable) -> None:
-        """Owe nothing for a reservation, because the service has it too."""
-        self._open.pop(name, None)
 
     def send(self) -> bool:
         """Send all sums to the endpoints whose circuits are closed. Return False if some remain."""

@@ -9,23 +9,7 @@ from typing import cast
 
 from .._catalog import Limit
 from .._requests import Json
-
-DAY_MS = 86_400_000
-# A unit is recognised by its first letters: "mil" is milliseconds, "mo" months, and any other "m" minutes. Months and
-# years have their shortest length.
-MS_BY_UNIT = {
-    "ms": 1,
-    "mil": 1,
-    "mo": 28 * DAY_MS,
-    "s": 1000,
-    "m": 60_000,
-    "h": 3_600_000,
-    "d": DAY_MS,
-    "w": 7 * DAY_MS,
-    "y": 365 * DAY_MS,
-}
-UNITS_LONGEST_FIRST = sorted(MS_BY_UNIT, key=len, reverse=True)
-DURATION_TERM = re.compile(rf"(?P<count>[\d.]*)(?P<unit>{'|'.join(UNITS_LONGEST_FIRST)})[a-z]*")
+from .durations import MS_BY_UNIT, normalize, parse_duration_ms
 
 # Nothing has validated the limits, so any field may be missing or have the wrong type.
 MALFORMED_LIMIT_ERRORS = (ArithmeticError, AttributeError, KeyError, TypeError, ValueError)
@@ -45,11 +29,11 @@ def _parse_limit(written: Json) -> Limit:
     # The period is the duration as it was written. The window is the time in which the whole limit returns.
     size = _size_of(written)
     if rate := written.get("refill") or written.get("rate"):
-        units, period = re.split("/|per", _normalize(rate))
-        period_ms = _parse_duration_ms(period)
+        units, period = re.split("/|per", normalize(rate))
+        period_ms = parse_duration_ms(period)
         window_ms = period_ms * size / int(units)
     else:
-        period_ms = _parse_duration_ms(written.get("window") or written.get("ttl") or written["per"])
+        period_ms = parse_duration_ms(written.get("window") or written.get("ttl") or written["per"])
         window_ms = period_ms
     if not (size >= 0 and window_ms > 0):
         raise ValueError(written)
@@ -76,15 +60,3 @@ def _format_period(written: Json, period_ms: float) -> str:
         if period_ms % MS_BY_UNIT[unit] == 0:
             return f"{period_ms / MS_BY_UNIT[unit]:.0f}{unit}"
     return f"{period_ms:.0f}ms"
-
-
-def _parse_duration_ms(duration: str | float) -> float:
-    """Parse a duration such as "1h30m" or "minute". A number is in milliseconds already."""
-    if not isinstance(duration, str):
-        return duration
-    terms = DURATION_TERM.finditer(_normalize(duration))
-    return sum(float(term["count"] or 1) * MS_BY_UNIT[term["unit"]] for term in terms)
-
-
-def _normalize(string: str) -> str:
-    return re.sub(r"[\s,_]", "", string.lower())

@@ -38,6 +38,8 @@ class Bucket:
     kind: Literal["private", "shared", "unstored"]
     """It belongs to one key, or to several. It is unstored if there was no room for it, and so cannot count."""
     used: float = 0
+    held: int = 0
+    """The units of open reservations, which may come back."""
     updated_at: float = 0
     """For a fixed window: the start of the current window."""
     units_per_window: float = 1

@@ -1,7 +1,6 @@
 """Builds the decisions of the fallback, with the headers and the bodies that the service would write."""
 
 import math
-from collections.abc import Iterable
 from dataclasses import replace
 from http import HTTPStatus
 
@@ -67,14 +66,18 @@ def deny_unavailable(decision: Decision, source: str) -> Decision:
     return replace(deny_for(decision, RETRY_SECONDS), source=source, remaining=0, problem=problem)
 
 
-def strictest(decisions: Iterable[Decision]) -> Decision:
-    """Return the decision with the longest wait, and among those the one with the fewest remaining units."""
+def strictest(decisions: list[Decision]) -> Decision:
+    """Return the decision with the longest wait, and among those the one with the fewest remaining units.
+
+    If it is allowed, it gets the longest delay of all.
+    """
 
     def leniency(decision: Decision) -> tuple[float, int]:
         wait = math.inf if decision.retry_after is None else decision.retry_after
         return -wait, decision.remaining
 
-    return min(decisions, key=leniency)
+    decision = min(decisions, key=leniency)
+    return replace(decision, delay=max(other.delay for other in decisions)) if decision.allowed else decision
 
 
 def retry_advice(wait: float) -> str:

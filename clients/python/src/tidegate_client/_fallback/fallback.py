@@ -6,8 +6,9 @@ In every mode, a denial of the service holds until its time to retry.
 """
 
 import threading
+import time
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
@@ -19,11 +20,22 @@ from .._errors import TidegateError
 from .._requests import Cost, Json, OnFailure, Used, cost_of, hash_choice, requests_in, used_by
 from .._reservations.hold_slot import with_hold
 from .._results import Decision
-from .decisions import deny_too_large, deny_unavailable, strictest, unlimited
+from .decisions import deny_for, deny_too_large, deny_unavailable, strictest, unlimited
 from .last_answers import LastAnswers
 from .local_counts import LocalCounts, LocalRequest, amount_for
 from .local_hold import Charge, LocalHold
+from .own_answers import OwnAnswer, OwnAnswers
 from .rules import Rules, find_rules
+
+
+@dataclass(frozen=True)
+class _Call:
+    """A call that the service has not answered."""
+
+    method: str
+    body: Json
+    requests: list[tuple[Json, Rules]]
+    is_overload: bool
 
 
 class Fallback:
@@ -37,53 +49,48 @@ class Fallback:
         self._expected_clients = expected_clients
         self._lock = threading.RLock()
         self._counts = LocalCounts()
+        self._own_answers = OwnAnswers()
 
     def decide(
         self, catalog: Catalog | None, method: str, body: Json, *, is_overload: bool, may_have_run: bool = False
     ) -> Decision:
-        """Decide a request or a list. Its requests are charged one by one, and rolled back unless all are allowed.
+        """Decide a request or a list.
 
         If the service may have charged the same call, its units are not owed, because none may count twice.
         """
-        parts: list[Decision] = []
-        hold = LocalHold(self._lock)
-        served: list[Sum | None] = []
-
         with self._lock:
-            self._counts.make_room()
-            try:
-                for index, request in enumerate(requests_in(body)):
-                    rules = self._find_rules(catalog, request)
-                    part, charges = self._decide_request(catalog, method, request, rules, is_overload=is_overload)
-                    parts.append(part)
-                    hold.add(charges)
-                    is_owed = rules.is_counted and not may_have_run
-                    served.append(_to_sum(method, body, index, request) if is_owed else None)
-            except TidegateError:
+            all_rules = [self._find_rules(catalog, request) for request in requests_in(body)]
+            call = _Call(method, body, list(zip(requests_in(body), all_rules, strict=True)), is_overload)
+            earlier = self._own_answers.find(body)
+            if earlier is not None and (earlier.is_owed or may_have_run):
+                return earlier.decision
+
+            hold = LocalHold(self._lock)
+            decision = earlier.decision if earlier else self._take(catalog, call, hold)
+            if not decision.allowed or method == "peek":
                 hold.roll_back()
-                raise
+                return decision
+            if not any(rules.is_counted for rules in all_rules):
+                return decision
 
-            decision = strictest(parts)
-            keeps_charges = decision.allowed and method != "peek"
-            if not keeps_charges:
-                hold.roll_back()
+            if "id" in body:
+                ends_at = earlier.ends_at if earlier else time.monotonic() + max(rules.id_ttl for rules in all_rules)
+                self._own_answers.add(body, OwnAnswer(decision=decision, is_owed=not may_have_run, ends_at=ends_at))
+            if method != "check":
+                hold.open()
+                decision = with_hold(decision, hold)
 
-        if "requests" in body:
-            decision = replace(decision, parts=list(parts))
-        if not keeps_charges:
-            return decision
+        if not may_have_run:
+            self._owe(call, hold)
+        return decision
 
-        if method != "reserve":
-            for owed in filter(None, served):
-                self.reporter.owe(owed)
-        elif any(served):
-            name = body.get("id", hold)
-            self.reporter.open(name, served)
-            hold.on_settle = partial(self.reporter.settle, name)
-
-        # Decisions that need no count have other sources, such as "fail-open", and leave nothing to settle.
-        is_counted = hold.on_settle or any(part.source == "fallback" for part in parts)
-        return with_hold(decision, hold) if is_counted else decision
+    def repeat(self, body: Json) -> Decision | None:
+        """Return the decision of an earlier check with the same id, if the service would count that check again."""
+        if "id" not in body:
+            return None
+        with self._lock:
+            earlier = self._own_answers.find(body)
+        return earlier.decision if earlier and earlier.is_owed else None
 
     def list_counted(self, catalog: Catalog | None, body: Json) -> list[bool]:
         """Return, for each request of a call that the fallback has allowed, whether it counts the units."""
@@ -131,19 +138,52 @@ class Fallback:
                 with self._lock:
                     self._counts.reset(rules.policy, request["key"], all_limits)
 
-    def _decide_request(
-        self, catalog: Catalog | None, method: str, request: Json, rules: Rules, *, is_overload: bool
-    ) -> tuple[Decision, list[Charge]]:
+    def _take(self, catalog: Catalog | None, call: _Call, hold: LocalHold) -> Decision:
+        """Charge the requests one by one, and record the charges in `hold`, even those before a denial."""
+        parts: list[Decision] = []
+        self._counts.make_room()
+        for request, rules in call.requests:
+            part = self._repeat_denial(catalog, request, rules)
+            if part is None:
+                part = _decide_uncounted(request, rules, is_overload=call.is_overload)
+            charges: list[Charge] = []
+            if part is None:
+                part, charges = self._count(call, request, rules)
+            parts.append(part)
+            hold.add(charges)
+
+        decision = strictest(parts)
+        return replace(decision, parts=list(parts)) if "requests" in call.body else decision
+
+    def _repeat_denial(self, catalog: Catalog | None, request: Json, rules: Rules) -> Decision | None:
         last = self.answers.find(request)
         known = last.denial if last and not rules.is_shadow else None
-        denial = known.repeat(catalog, rules.policy, request) if catalog and known else None
-        if denial is not None:
-            return denial, []
+        return known.repeat(catalog, rules.policy, request) if catalog and known else None
 
-        uncounted = _decide_uncounted(request, rules, is_overload=is_overload)
-        if uncounted is not None:
-            return uncounted, []
-        return self._counts.take(self._to_local(request, rules), takes_permits=method != "check")
+    def _count(self, call: _Call, request: Json, rules: Rules) -> tuple[Decision, list[Charge]]:
+        """Decide by the counts in this process. Under `blockFor`, a key that exceeds a limit is blocked."""
+        local = self._to_local(request, rules)
+        decision, charges = self._counts.take(local, takes_permits=call.method != "check", is_job="waiter" in call.body)
+        wait = decision.retry_after
+        if wait and rules.block_for and call.method != "peek" and self._counts.is_exceeded(local):
+            self.answers.block(request, rules.block_for)
+            return deny_for(decision, max(wait, rules.block_for)), charges
+        return decision, charges
+
+    def _owe(self, call: _Call, hold: LocalHold) -> None:
+        """Add the units of an allowed call to the backlog. Those of a reservation wait for its settlement."""
+        # The service can recognise only a single check by the id of its sum.
+        id = None if "requests" in call.body else call.body.get("id")
+        served = [
+            Sum.of(request, Amounts.of(cost_of(request)), id) if rules.is_counted else None
+            for request, rules in call.requests
+        ]
+        if call.method == "reserve":
+            self.reporter.open(hold, served)
+            hold.on_settle = partial(self.reporter.settle, hold)
+        else:
+            for owed in filter(None, served):
+                self.reporter.owe(owed)
 
     def _to_local(self, request: Json, rules: Rules) -> LocalRequest:
         clients = self._expected_clients if rules.mode == "share" else 1
@@ -168,14 +208,6 @@ class Fallback:
         except TidegateError:
             return None
         return rules if rules.mode == "local" and rules.limits else None
-
-
-def _to_sum(method: str, body: Json, index: int, request: Json) -> Sum:
-    """Under the id of a call, the service expects a single check. So each request of another call has its own."""
-    id = body.get("id")
-    if id and (method == "reserve" or "requests" in body):
-        id = f"{id}#{index}"
-    return Sum.of(request, Amounts.of(cost_of(request)), id)
 
 
 def _decide_uncounted(request: Json, rules: Rules, *, is_overload: bool) -> Decision | None:

@@ -1,0 +1,66 @@
+// The calls that the fallback has allowed under their caller's id, so that a retry counts only once. The service gets
+// the units of an outage without their calls, so only this client can recognise such a retry.
+
+import type { Decision } from "tidegate";
+import { createSystemClock } from "tidegate/internal";
+import type { RemoteCall } from "../remote-call.ts";
+import { listIn } from "../request-bodies.ts";
+
+const MAX_BYTES = 32 * 2 ** 20;
+/** The memory of an answer for each of its requests, without their text. */
+const REQUEST_BYTES = 700;
+/** The text is in the answer's name and in its decision, and a character takes up to two bytes. */
+const CHARACTER_BYTES = 4;
+
+interface OwnAnswer {
+  readonly decision: Decision;
+  readonly endsAtUs: number;
+  readonly bytes: number;
+}
+
+/** If it is full, the oldest answers go first. */
+export class OwnAnswers {
+  readonly #clock = createSystemClock();
+  readonly #byCall = new Map<string, OwnAnswer>();
+  #bytes = 0;
+
+  /** Returns the decision of an earlier call with the same id and requests. */
+  find(call: RemoteCall): Decision | undefined {
+    const name = this.#byCall.size > 0 ? nameOf(call) : undefined;
+    const answer = name === undefined ? undefined : this.#byCall.get(name);
+    return answer && this.#clock.steady() < answer.endsAtUs ? answer.decision : undefined;
+  }
+
+  /** Call it if the client owes the units of a call. It ignores a call without an id. */
+  add(call: RemoteCall, decision: Decision, ttlMs: number): void {
+    const name = nameOf(call);
+    if (name === undefined) return;
+
+    const nowUs = this.#clock.steady();
+    const bytes = REQUEST_BYTES * listIn(call.body).length + CHARACTER_BYTES * name.length;
+    this.#remove(name);
+    this.#byCall.set(name, { decision, endsAtUs: nowUs + 1_000 * ttlMs, bytes });
+    this.#bytes += bytes;
+
+    for (const [oldest, { endsAtUs }] of this.#byCall) {
+      if (this.#bytes <= MAX_BYTES && nowUs < endsAtUs) break;
+      this.#remove(oldest);
+    }
+  }
+
+  #remove(name: string): void {
+    this.#bytes -= this.#byCall.get(name)?.bytes ?? 0;
+    this.#byCall.delete(name);
+  }
+}
+
+/** Returns undefined for a call without an id. */
+function nameOf({ method, body }: RemoteCall): string | undefined {
+  const id = "id" in body ? body.id : undefined;
+  if (id === undefined) return undefined;
+
+  const requests = listIn(body).map(({ policy, key, cost = 1, plan, limits, billingDay }) => {
+    return [policy, key, cost, plan, limits, billingDay];
+  });
+  return JSON.stringify([method, id, requests]);
+}
