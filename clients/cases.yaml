@@ -1495,8 +1495,16 @@ cases:
     - serve: { policy: many, trustProxy: [0.0.0.0/0] }
     - keys: { "203.0.113.9, 192.0.2.1, 10.0.0.1": 192.0.2.1 }
     - serve: { policy: api, cost: 3 }
-    - { get: {}, expect: { status: 429 } }
+    - { get: { forwardedFor: 192.0.2.1 }, expect: { status: 429 } }
     - { warnings: {}, expect: { count: 0 } }
+
+  in production, a middleware warns once if a private address is denied:
+    - open: {}
+    - serve: { policy: api, cost: 3 }
+    - { get: {}, times: 2, expect: { status: 429 } }
+    - { warnings: {}, expect: { count: 1 } }
+    - { get: { forwardedFor: 10.0.0.1 }, times: 2, expect: { status: 429 } }
+    - { warnings: {}, expect: { count: 2 } }
 
   only trusted proxies choose the address:
     - open: {}
@@ -1528,8 +1536,6 @@ cases:
     - open: {}
     - serve: { policy: api, cost: 3, trustProxy: 1 }
     - { get: { forwardedFor: 192.0.2.1 }, expect: { status: 429 } }
-    - serve: { policy: api, cost: 3, trustProxy: [10.0.0.0/8] }
-    - { get: {}, expect: { status: 429 } }
     - { warnings: {}, expect: { count: 0 } }
     - serve: { policy: api, cost: 3, trustProxy: 1 }
     - { get: {}, times: 2, expect: { status: 429 } }

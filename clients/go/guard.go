@@ -44,6 +44,8 @@ type Peer struct {
 	ForwardedFor []string // the values of X-Forwarded-For
 	// Header returns the values of any header, as [http.Header.Values] does. Without it, only X-Forwarded-For is read.
 	Header func(name string) []string
+	// Path is that of the request. A proxy may write its headers for some paths and not for others.
+	Path string
 }
 
 // MustBeValid panics if an option is wrong.
@@ -104,7 +106,7 @@ func (g Guard[R]) Serve(
 		return logFailure(err)
 	}
 	if !reservation.Allowed {
-		warnIfProxy(client, caller)
+		warnIfProxy(client, clientip.Peer(peer).DoubtOfDenied(caller))
 	}
 	if reservation.Allowed && request.Cost != Units(0) {
 		ctx = context.WithValue(ctx, charge, reservation.Decision)

@@ -20,18 +20,28 @@ const (
 	warnUnknownProxy = "A denied caller has forwarded the request for another address. If it is your CDN or " +
 		"load balancer, its visitors share one limit until you name your proxies, with TrustProxy or TrustedProxies. " +
 		"Otherwise the other address is forged and was ignored."
-	inNginx = "In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
+	warnPrivatePeer = "A private address was denied as a caller, and has named no visitor. If it is a proxy, all its " +
+		"visitors share one limit until it sends X-Forwarded-For. " + inNginx + " " + ownRequests
+	warnPrivateVisitor = "A private address was denied as a caller. If your proxy sees that address in place of its " +
+		"visitors, they share one limit. In Kubernetes, give the ingress's Service externalTrafficPolicy: Local; " +
+		"behind a TCP balancer, use the PROXY protocol. " + ownRequests
+	ownRequests = "If it is your own server, as when a page fetches its own API, pass the visitor's X-Forwarded-For on."
+	inNginx     = "In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
 )
 
-// warnIfProxy is called with a denied caller. A proxy also sends requests of its own, so others cause no warning.
-func warnIfProxy(client *Client, caller clientip.Client) {
-	switch caller.Doubt {
+// warnIfProxy is called for a denied caller. A proxy also sends requests of its own, so others cause no warning.
+func warnIfProxy(client *Client, doubt clientip.Doubt) {
+	switch doubt {
 	case clientip.Named:
 		client.log.WarnThrottled(warnProxyDenied)
 	case clientip.Silent:
 		client.log.WarnOnce(warnSilentProxy)
 	case clientip.Unknown:
 		client.log.WarnOnce(warnUnknownProxy)
+	case clientip.Direct:
+		client.log.WarnOnce(warnPrivatePeer)
+	case clientip.Relayed:
+		client.log.WarnOnce(warnPrivateVisitor)
 	}
 }
 

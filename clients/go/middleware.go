@@ -30,7 +30,12 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 				httpwrap.Serve(ctx, w, r, handler, decision.Headers)
 			}
 
-			peer := Peer{Address: r.RemoteAddr, ForwardedFor: r.Header.Values("X-Forwarded-For"), Header: r.Header.Values}
+			peer := Peer{
+				Address:      r.RemoteAddr,
+				ForwardedFor: r.Header.Values("X-Forwarded-For"),
+				Header:       r.Header.Values,
+				Path:         r.URL.Path,
+			}
 			if err := options.Serve(r.Context(), c, r, peer, respond); err != nil {
 				writeFailure(w, r)
 			}

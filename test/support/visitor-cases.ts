@@ -10,6 +10,8 @@ export interface VisitorCase {
   readonly variable?: string;
   /** In their order, each with its key, and with the doubt that a denial of it would report. */
   readonly requests: readonly {
+    /** With its query. Default: "/". */
+    readonly path?: string;
     readonly headers: Record<string, string>;
     readonly key: string;
     readonly doubt?: "silent" | "unknown";

@@ -100,6 +100,7 @@ func intercept(ctx context.Context, client *tidegate.Client, options Options, ne
 func peerOf(ctx context.Context) tidegate.Peer {
 	header := func(name string) []string { return metadata.ValueFromIncomingContext(ctx, name) }
 	origin := tidegate.Peer{ForwardedFor: header("x-forwarded-for"), Header: header}
+	origin.Path, _ = grpc.Method(ctx)
 	if p, ok := peer.FromContext(ctx); ok {
 		origin.Address = fmt.Sprint(p.Addr)
 	}

@@ -25,6 +25,9 @@ interface Job {
 
 const COUNTED_WARNINGS = /^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY|PROXY_DENIED)$/;
 
+// The other clients always warn of a denied private address.
+process.env.NODE_ENV = "production";
+
 // What a step leaves for later ones.
 let client: Limiter;
 let reservation: Reservation;
@@ -33,9 +36,10 @@ const jobs = new Map<string, Job>();
 let isClosed = false;
 let warnings = 0;
 
-process.on("warning", (warning) => {
+function countWarning(warning: object): void {
   if (COUNTED_WARNINGS.test(Object(warning).code)) warnings += 1;
-});
+}
+process.on("warning", countWarning);
 
 /** Returns a `fetch` for TLS with these PEM files: the CA to trust, and the client's certificate and key. */
 function fetchWith(files: Record<string, string | undefined>) {
@@ -146,6 +150,8 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
         limiter: client,
         plan: plan && (() => plan),
         billingDay: billingDay && (() => billingDay),
+        // A process warning would be sent only in the first case that causes it.
+        onWarning: (warning: object) => countWarning(warning),
         ...options,
       }),
     );

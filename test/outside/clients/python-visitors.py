@@ -6,6 +6,7 @@ import os
 import unittest
 from pathlib import Path
 from unittest import mock
+from urllib.parse import unquote
 
 from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
@@ -19,9 +20,9 @@ VISITOR = {"sec-fetch-site": "same-origin", "origin": "https://shop.example"}
 FORGED = {"x-forwarded-for": "203.0.113.1"}
 
 
-def from_wsgi(peer, headers):
+def from_wsgi(peer, headers, path="/"):
     fields = {f"HTTP_{name.upper().replace('-', '_')}": value for name, value in headers.items()}
-    return Origin.from_environ({"REMOTE_ADDR": peer, **fields})
+    return Origin.from_environ({"REMOTE_ADDR": peer, "PATH_INFO": path, **fields})
 
 
 def scope_of(peer, headers):
@@ -29,8 +30,8 @@ def scope_of(peer, headers):
     return {"type": "http", "client": (peer, 4711), "headers": fields}
 
 
-def from_asgi(peer, headers):
-    return Origin.from_scope(scope_of(peer, headers))
+def from_asgi(peer, headers, path):
+    return Origin.from_scope({**scope_of(peer, headers), "path": path})
 
 
 def from_uvicorn(peer, headers):
@@ -48,7 +49,8 @@ class Visitors(unittest.TestCase):
                     finder = VisitorFinder()
                 for request in case["requests"]:
                     with self.subTest(case["name"], read=read.__name__, headers=request["headers"]):
-                        visitor = finder.find(read(case["peer"], request["headers"]))
+                        path = unquote(request.get("path", "/").partition("?")[0])
+                        visitor = finder.find(read(case["peer"], request["headers"], path))
                         self.assertEqual(address_key(visitor.address, 64), request["key"])
                         self.assertEqual(visitor.doubt, request.get("doubt"))
 

@@ -16,6 +16,7 @@ type Peer struct {
 	Address      string                     // of the connection's other end
 	ForwardedFor []string                   // the values of X-Forwarded-For
 	Header       func(name string) []string // the values of any other header; may be nil
+	Path         string                     // without its query and its escapes
 }
 
 func (p Peer) header(name string) string {
@@ -42,6 +43,8 @@ const (
 	Named   Doubt = "named"   // a setting names it
 	Silent  Doubt = "silent"  // it is private, and has written no header
 	Unknown Doubt = "unknown" // it is public, and has forwarded the request for another address
+	Direct  Doubt = "direct"  // it is merely private, and the peer's
+	Relayed Doubt = "relayed" // it is merely private, and comes from a header
 )
 
 // visitors lets all middlewares of a process learn about its proxies together.
@@ -75,6 +78,18 @@ func (p Peer) Client(trusted Proxies) Client {
 		}
 	}
 	return Client{Address: hops[0], Doubt: Named}
+}
+
+// DoubtOfDenied returns the doubt to report if the client is denied. No real visitor has a private address.
+func (p Peer) DoubtOfDenied(c Client) Doubt {
+	switch {
+	case c.Doubt != "" || kindOf(c.Address) != private:
+		return c.Doubt
+	case c.Address == p.Address:
+		return Direct
+	default:
+		return Relayed
+	}
 }
 
 // IsTrusted reports whether the peer itself is a trusted proxy.

@@ -2,6 +2,7 @@ package clientip
 
 import (
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,13 +11,13 @@ import (
 )
 
 const (
-	forwardedFor = "x-forwarded-for"
-	omissionTTL  = time.Hour
-	maxOmissions = 3000
+	forwardedFor     = "x-forwarded-for"
+	omissionTTL      = time.Hour
+	maxOmissions     = 3000
+	maxSegmentLength = 64
 )
 
 var (
-	signsOfAProxy = []string{"via", "x-forwarded-proto", "x-forwarded-host"}
 	// securePage captures the last label of a page's host, if that has several.
 	securePage = regexp.MustCompile(`(?i)^https://(?:[\w-]+\.)+([\w-]+)(?:[:/]|$)`)
 	// localLabel ends an IP address, or a name that developers give their own machine.
@@ -30,6 +31,7 @@ var (
 //
 // A private peer is taken for a proxy, but it passes on the headers that it does not write. A proxy that writes a
 // header writes it always. So once a real visitor has arrived without one, that header counts as forged from this peer.
+// Proxies are configured by path, so this holds only for the first segment of that visitor's path.
 type Finder struct {
 	headers []string
 
@@ -37,13 +39,16 @@ type Finder struct {
 	omissions map[omission]time.Time // until when each is known
 }
 
-type omission struct{ peer, header string }
+type omission struct{ peer, header, segment string }
 
 // NewFinder returns a Finder that knows no peer yet.
 func NewFinder() *Finder {
 	headers := []string{forwardedFor, "forwarded", "x-real-ip"}
-	if os.Getenv(flyVariable) != "" {
-		headers = slices.Insert(headers, 0, flyHeader)
+	for _, host := range slices.Backward(hosts) {
+		if os.Getenv(host.variable) != "" {
+			others := slices.DeleteFunc(headers, func(name string) bool { return name == host.header })
+			headers = slices.Insert(others, 0, host.header)
+		}
 	}
 	return &Finder{headers: headers, omissions: map[omission]time.Time{}}
 }
@@ -60,8 +65,7 @@ func (f *Finder) Find(p Peer) Client {
 		return traceHops(append(hops, p.Address), p)
 	}
 
-	hasHeader := func(name string) bool { return p.header(name) != "" }
-	if f.omits(omission{peer, forwardedFor}) || slices.ContainsFunc(signsOfAProxy, hasHeader) {
+	if f.omits(peer, forwardedFor, p.Path) {
 		return Client{Address: p.Address, Doubt: Silent}
 	}
 	return Client{Address: p.Address}
@@ -73,10 +77,12 @@ func (f *Finder) readWrittenHeader(peer string, p Peer) []string {
 		value := p.header(name)
 		switch {
 		case value == "":
-			if p.isRealVisitor() {
-				f.record(omission{peer, name})
+			// A health check or a developer's browser may reach the application past its proxy, but has neither sign.
+			if slices.ContainsFunc(f.headers, p.hasHeader) || p.isFromPublicPage() {
+				// The copy does not keep the whole request line in memory.
+				f.record(omission{peer, name, strings.Clone(firstSegment(p.Path))})
 			}
-		case f.omits(omission{peer, name}):
+		case f.omits(peer, name, p.Path):
 		case name == "forwarded":
 			return readForwarded(value)
 		default:
@@ -86,10 +92,13 @@ func (f *Finder) readWrittenHeader(peer string, p Peer) []string {
 	return nil
 }
 
-func (f *Finder) omits(o omission) bool {
+func (f *Finder) omits(peer, header, requestPath string) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	until, ok := f.omissions[o]
+	if len(f.omissions) == 0 {
+		return false
+	}
+	until, ok := f.omissions[omission{peer, header, firstSegment(requestPath)}]
 	return ok && time.Now().Before(until)
 }
 
@@ -110,8 +119,16 @@ func (f *Finder) record(o omission) {
 	delete(f.omissions, oldest)
 }
 
-// isRealVisitor reports whether a browser has sent the request from a public page of the same site.
-func (p Peer) isRealVisitor() bool {
+// firstSegment reads a path as nginx does to choose a location, so that "/api/../health" has "health".
+func firstSegment(requestPath string) string {
+	segment, _, _ := strings.Cut(path.Clean("/" + requestPath)[1:], "/")
+	return strings.ToLower(segment[:min(len(segment), maxSegmentLength)])
+}
+
+func (p Peer) hasHeader(name string) bool { return p.header(name) != "" }
+
+// isFromPublicPage reports whether a browser has sent the request from a public page of the same site.
+func (p Peer) isFromPublicPage() bool {
 	site := p.header("sec-fetch-site")
 	isSameSite := site == "same-origin" || site == "same-site"
 	return isSameSite && (isPublicPage(p.header("origin")) || isPublicPage(p.header("referer")))

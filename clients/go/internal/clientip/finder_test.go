@@ -1,9 +1,11 @@
 package clientip
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"testing"
 	"testing/synctest"
@@ -20,11 +22,17 @@ var (
 
 // find sends a request on a new connection, and returns its key and its doubt.
 func find(finder *Finder, address string, headers map[string]string) (string, Doubt) {
+	return findAt(finder, address, headers, "/")
+}
+
+func findAt(finder *Finder, address string, headers map[string]string, target string) (string, Doubt) {
 	port++
+	parsed, _ := url.ParseRequestURI(cmp.Or(target, "/"))
 	client := finder.Find(Peer{
 		Address:      net.JoinHostPort(address, fmt.Sprint(port)),
 		ForwardedFor: []string{headers[forwardedFor]},
 		Header:       func(name string) []string { return []string{headers[name]} },
+		Path:         parsed.Path,
 	})
 	key, _ := Key(client.Address, 64)
 	return key, client.Doubt
@@ -34,9 +42,9 @@ func TestTheSharedCases(t *testing.T) {
 	var cases []struct {
 		Name, Peer, Variable string
 		Requests             []struct {
-			Headers map[string]string
-			Key     string
-			Doubt   Doubt
+			Headers   map[string]string
+			Path, Key string
+			Doubt     Doubt
 		}
 	}
 	text, err := os.ReadFile("../../../visitors.json")
@@ -54,7 +62,7 @@ func TestTheSharedCases(t *testing.T) {
 			}
 			finder := NewFinder()
 			for _, request := range test.Requests {
-				key, doubt := find(finder, test.Peer, request.Headers)
+				key, doubt := findAt(finder, test.Peer, request.Headers, request.Path)
 				assert.Equal(t, fmt.Sprint("key of ", request.Headers), key, request.Key)
 				assert.Equal(t, fmt.Sprint("doubt of ", request.Headers), doubt, request.Doubt)
 			}

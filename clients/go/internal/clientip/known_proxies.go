@@ -20,10 +20,13 @@ const (
 	cloudflareHeader = "cf-connecting-ip"
 	// Anybody's Worker can send from Cloudflare's ranges, and name any visitor. But Cloudflare then adds this header.
 	cloudflareWorkerHeader = "cf-worker"
-
-	flyVariable = "FLY_APP_NAME"
-	flyHeader   = "fly-client-ip"
 )
+
+// hosts are known by a variable, and their header comes first.
+var hosts = []struct{ variable, header string }{
+	{"FLY_APP_NAME", "fly-client-ip"},
+	{"RAILWAY_ENVIRONMENT_ID", "x-real-ip"},
+}
 
 var rangesByKind = [...][]netip.Prefix{
 	private: mustParseRanges(`127.0.0.0/8 10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 169.254.0.0/16 100.64.0.0/10

@@ -148,7 +148,7 @@ function restoreHeadersAtEnd(ctx: Context): void {
  * app.use(rateLimit({ limiter, policy: "api", key: (ctx) => `${clientIp(ctx)} ${ctx.method}` }));
  */
 export function clientIp(ctx: Context): string {
-  const header = nodeHeaders(ctx.headers);
+  const header = nodeHeaders(ctx);
   if (visitOf(ctx)?.settings.trustProxy !== undefined) {
     return forwardedKey(ctx, ctx.socket.remoteAddress, header);
   }

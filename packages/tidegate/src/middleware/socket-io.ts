@@ -225,8 +225,8 @@ function isAnswer(result: unknown): boolean {
  * io.use(limitConnections({ limiter, policy: "api", key: (socket) => socket.data.userId ?? clientIp(socket) }));
  */
 export function clientIp(source: Socket | SocketIoMessage): string {
-  const { address, headers } = ("handshake" in source ? source : source.socket).handshake;
-  return forwardedKey(source, address, nodeHeaders(headers));
+  const { handshake } = "handshake" in source ? source : source.socket;
+  return forwardedKey(source, handshake.address, nodeHeaders(handshake));
 }
 
 /**

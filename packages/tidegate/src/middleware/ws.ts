@@ -174,8 +174,8 @@ export function limitMessages<Name extends string>(
  * const verifyClient = limitConnections({ limiter, policy: "api", key: (request) => `ws ${clientIp(request)}` });
  */
 export function clientIp(source: IncomingMessage | WsMessage): string {
-  const { socket, headers } = "headers" in source ? source : source.request;
-  return forwardedKey(source, socket.remoteAddress, nodeHeaders(headers));
+  const request = "headers" in source ? source : source.request;
+  return forwardedKey(source, request.socket.remoteAddress, nodeHeaders(request));
 }
 
 /**

@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { VISITOR_CASES } from "tidegate-test-support/visitor-cases";
-import { it, onTestFinished } from "vitest";
+import { it, onTestFinished, vi } from "vitest";
 import {
   byUser,
   createSetup,
@@ -93,8 +93,8 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
         const server = await serve({ guards, trustProxy });
         pretendPeer(server, peer);
 
-        for (const { headers, key } of requests) {
-          const body = (await (await get(server, headers)).json()) as Record<string, unknown>;
+        for (const { path, headers, key } of requests) {
+          const body = (await (await get(server, headers, path)).json()) as Record<string, unknown>;
           assert.equal(body.key, key, JSON.stringify(headers));
         }
       });
@@ -129,6 +129,49 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
       }
       assert.match(messages[0]!, WARNINGS[doubt]);
     });
+  }
+
+  for (const [cause, headers, trustProxy, remedy] of [
+    [
+      "a proxy without headers",
+      {},
+      false,
+      /10\.8\.0\.4 .*proxy_set_header X-Forwarded-For.*own API/,
+    ],
+    [
+      "an ingress that sees its node",
+      { "x-forwarded-for": "10.8.1.1" },
+      false,
+      /10\.8\.1\.1 .*externalTrafficPolicy/,
+    ],
+    [
+      "a named ingress",
+      { "x-forwarded-for": "10.8.1.1" },
+      ["10.8.0.4"],
+      /10\.8\.1\.1 .*externalTrafficPolicy/,
+    ],
+  ] as const) {
+    it(
+      `in production, warns once if a private address is denied: ${cause}`,
+      needsAddress,
+      async () => {
+        const { codes, messages, onWarning } = createWarningLog();
+        const guards = [{ limiter: createSetup().limiter, policy: "login", onWarning }];
+        const server = await serve({ guards, trustProxy: trustProxy && [...trustProxy] });
+        pretendPeer(server, "10.8.0.4");
+
+        for (const status of [200, 200, 429])
+          assert.equal((await get(server, headers)).status, status);
+        assert.deepEqual(codes, []);
+
+        vi.stubEnv("NODE_ENV", "production");
+        onTestFinished(() => void vi.unstubAllEnvs());
+        await get(server, headers);
+        await get(server, headers);
+        assert.deepEqual(codes, ["TIDEGATE_PROXY_DENIED"]);
+        assert.match(messages[0]!, remedy);
+      },
+    );
   }
 
   it("believes a named proxy, whatever a visitor has shown", needsAddress, async () => {

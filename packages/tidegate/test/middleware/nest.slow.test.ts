@@ -69,7 +69,7 @@ function createCatchAllController(answer: Required<ServerOptions>["answer"]) {
   const { prototype } = Routes;
   Req()(prototype, "handle", 0);
   Res()(prototype, "handle", 1);
-  All(["", ":path"])(prototype, "handle", { value: prototype.handle });
+  All(["", ":path", ":path/:rest"])(prototype, "handle", { value: prototype.handle });
   Controller()(Routes);
   return Routes;
 }

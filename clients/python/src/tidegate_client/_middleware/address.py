@@ -16,8 +16,9 @@ IPV4_WITH_PORT = re.compile(r"(?P<address>\d+\.\d+\.\d+\.\d+):\d{1,5}")
 Proxies = int | list[IPv4Network | IPv6Network] | None
 """The trusted proxies: their number, their IP ranges, or None for the default rule."""
 
-type Doubt = Literal["named", "silent", "unknown"]
-"""Why an address may be a proxy's: a setting names it, it writes no header, or it has forwarded for another."""
+type Doubt = Literal["named", "silent", "unknown", "direct", "relayed"]
+"""Why an address may be a proxy's: a setting names it, it writes no header, or it has forwarded for another. Or it is
+merely private, and belongs to the peer or comes from a header."""
 
 
 class ClientAddress(NamedTuple):

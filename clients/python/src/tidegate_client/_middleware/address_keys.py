@@ -13,11 +13,17 @@ MIN_IPV6_PREFIX = 32
 MAX_IPV6_PREFIX = 128
 
 IN_NGINX = "In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
+OWN_REQUESTS = "If it is your own server, as when a page fetches its own API, pass the visitor's X-Forwarded-For on."
 PROXY_DENIED: dict[Doubt, str] = {
     "named": "The trusted proxy {key} was denied as a caller, so its clients may share one limit. Trust only proxies, "
     f"and make each send X-Forwarded-For. {IN_NGINX}",
     "silent": "The proxy {key} does not name its visitors, so they share one limit. Make it send X-Forwarded-For on "
     f"every route, and then restart this process. {IN_NGINX}",
+    "direct": "The private address {key} was denied as a caller, and has named no visitor. If it is a proxy, all its "
+    f"visitors share one limit until it sends X-Forwarded-For. {IN_NGINX} {OWN_REQUESTS}",
+    "relayed": "The private address {key} was denied as a caller. If your proxy sees that address in place of its "
+    "visitors, they share one limit. In Kubernetes, give the ingress's Service externalTrafficPolicy: Local; "
+    f"behind a TCP balancer, use the PROXY protocol. {OWN_REQUESTS}",
     "unknown": "{key} was denied as a caller, but has forwarded the request for another address. If it is your CDN or "
     "load balancer, its visitors share one limit until you name your proxies, as in trust_proxy={depth}. Otherwise the "
     "other address is forged and was ignored.",
@@ -57,6 +63,9 @@ class AddressKeys:
             is_trusted = find_proxy_kind(origin.peer) if self._proxies is None else client.doubt == "named"
             if not is_trusted:
                 self._warn_once(FORWARDED_FOR_IGNORED)
+
+        if client.doubt is None and find_proxy_kind(client.address) == "private":
+            client = client._replace(doubt="relayed" if client.address in origin.forwarded_for else "direct")
 
         key = address_key(client.address, self._ipv6_prefix)
         if client.doubt is not None:

@@ -22,8 +22,8 @@ CLOUDFLARE_HEADER = "cf-connecting-ip"
 CLOUDFLARE_WORKER_HEADER = "cf-worker"
 """Anybody's Worker can send from Cloudflare's ranges, and name any visitor. But Cloudflare then adds this header."""
 
-FLY_VARIABLE = "FLY_APP_NAME"
-FLY_HEADER = "fly-client-ip"
+HOST_HEADERS = {"FLY_APP_NAME": "fly-client-ip", "RAILWAY_ENVIRONMENT_ID": "x-real-ip"}
+"""The header that comes first, by the variable that its host sets."""
 
 
 def find_proxy_kind(hop: str) -> ProxyKind | None:

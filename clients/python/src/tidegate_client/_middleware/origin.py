@@ -11,6 +11,8 @@ class Origin(NamedTuple):
     """The other end of the connection."""
     header: Callable[[str], str]
     """Returns a header by its name in lower case, or an empty string."""
+    path: str
+    """The whole path, without its query and its escapes."""
 
     @property
     def forwarded_for(self) -> str:
@@ -24,7 +26,8 @@ class Origin(NamedTuple):
         def header(name: str) -> str:
             return str(environ.get(f"HTTP_{name.upper().replace('-', '_')}", ""))
 
-        return cls(environ.get("REMOTE_ADDR", ""), header)
+        path = environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")
+        return cls(environ.get("REMOTE_ADDR", ""), header, path)
 
     @classmethod
     def from_scope(cls, scope: Mapping[str, Any]) -> Self:
@@ -34,4 +37,4 @@ class Origin(NamedTuple):
             wanted = name.encode()
             return b",".join(value for field, value in scope["headers"] if field == wanted).decode("latin-1")
 
-        return cls(scope["client"][0] if scope.get("client") else "", header)
+        return cls(scope["client"][0] if scope.get("client") else "", header, scope.get("path", ""))

@@ -2,23 +2,26 @@
 
 A private peer is taken for a proxy, but it passes on the headers that it does not write. A proxy that writes a header
 writes it always. So once a real visitor has arrived without one, that header counts as forged from this peer.
+Proxies are configured by path, so this holds only for the first segment of that visitor's path.
 """
 
 import os
+import posixpath
 import re
 import threading
 import time
+from collections import OrderedDict
 
 from .address import ClientAddress, parse_hop
-from .known_proxies import CLOUDFLARE_HEADER, CLOUDFLARE_WORKER_HEADER, FLY_HEADER, FLY_VARIABLE, find_proxy_kind
+from .known_proxies import CLOUDFLARE_HEADER, CLOUDFLARE_WORKER_HEADER, HOST_HEADERS, find_proxy_kind
 from .origin import Origin
 
 FORWARDED_FOR = "x-forwarded-for"
 HEADERS = (FORWARDED_FOR, "forwarded", "x-real-ip")
-SIGNS_OF_A_PROXY = ("via", "x-forwarded-proto", "x-forwarded-host")
 
 OMISSION_TTL_SECONDS = 3_600
 MAX_OMISSIONS = 3_000
+MAX_SEGMENT_LENGTH = 64
 
 PUBLIC_PAGE = re.compile(
     r"https://(?:[\w-]+\.)+(?!(?:localhost|local|test|internal|lan|arpa|\d+)(?![\w-]))[\w-]+(?:[:/]|$)", re.I
@@ -28,13 +31,17 @@ FOR_PARAMETER = re.compile(r"(?:^|;)\s*for=([^;]*)", re.I)
 
 LOOPBACKS = ("127.0.0.1", "::1")
 
+type Omission = tuple[str, str, str]
+"""A peer, a header, and the first segment of a path."""
+
 
 class VisitorFinder:
     """Remembers which headers each private peer omits."""
 
     def __init__(self) -> None:
-        self._headers = (FLY_HEADER, *HEADERS) if os.environ.get(FLY_VARIABLE) else HEADERS
-        self._omissions: dict[tuple[str, str], float] = {}
+        of_host = [header for variable, header in HOST_HEADERS.items() if os.environ.get(variable)]
+        self._headers = tuple(dict.fromkeys([*of_host, *HEADERS]))
+        self._omissions: OrderedDict[Omission, float] = OrderedDict()
         self._lock = threading.Lock()
 
     def find(self, origin: Origin) -> ClientAddress:
@@ -49,36 +56,46 @@ class VisitorFinder:
 
         if hops := self._read_written_header(peer, origin):
             return _trace_hops([*hops, peer], origin)
-        is_proxy = self._omits(peer, FORWARDED_FOR) or any(map(origin.header, SIGNS_OF_A_PROXY))
-        return ClientAddress(peer, "silent" if is_proxy else None)
+        return ClientAddress(peer, "silent" if self._omits(peer, FORWARDED_FOR, origin) else None)
 
     def _restore_peer(self, origin: Origin) -> str:
         """By default, uvicorn replaces a peer on the loopback by an entry of X-Forwarded-For, even a forged one."""
         if origin.peer not in origin.forwarded_for:
             return origin.peer
-        return next((peer for peer in LOOPBACKS if self._omits(peer, FORWARDED_FOR)), origin.peer)
+        return next((peer for peer in LOOPBACKS if self._omits(peer, FORWARDED_FOR, origin)), origin.peer)
 
     def _read_written_header(self, peer: str, origin: Origin) -> list[str]:
         """Return the hops in the first header that the peer is not known to omit."""
         for name in self._headers:
             value = origin.header(name)
-            if value and not self._omits(peer, name):
+            if value and not self._omits(peer, name, origin):
                 return _read_hops(name, value)
-            if not value and _is_real_visitor(origin):
-                self._record_omission(peer, name)
+            # A health check or a developer's browser may reach the application past its proxy, but has neither sign.
+            if not value and (any(map(origin.header, self._headers)) or _is_from_public_page(origin)):
+                self._record((peer, name, _read_first_segment(origin.path)))
         return []
 
-    def _omits(self, peer: str, name: str) -> bool:
-        return self._omissions.get((peer, name), 0) > time.monotonic()
+    def _omits(self, peer: str, name: str, origin: Origin) -> bool:
+        if not self._omissions:
+            return False
+        return self._omissions.get((peer, name, _read_first_segment(origin.path)), 0) > time.monotonic()
 
-    def _record_omission(self, peer: str, name: str) -> None:
+    def _record(self, omission: Omission) -> None:
         with self._lock:
-            if (peer, name) not in self._omissions and len(self._omissions) >= MAX_OMISSIONS:
-                del self._omissions[min(self._omissions, key=self._omissions.__getitem__)]
-            self._omissions[peer, name] = time.monotonic() + OMISSION_TTL_SECONDS
+            # The omission moves to the end, so the first one is always the oldest.
+            self._omissions[omission] = time.monotonic() + OMISSION_TTL_SECONDS
+            self._omissions.move_to_end(omission)
+            if len(self._omissions) > MAX_OMISSIONS:
+                self._omissions.popitem(last=False)
 
 
-def _is_real_visitor(origin: Origin) -> bool:
+def _read_first_segment(path: str) -> str:
+    """Read the path as nginx does to choose a location, so that "/api/../health" has "health"."""
+    segment, _, _ = posixpath.normpath(f"/{path}").lstrip("/").partition("/")
+    return segment[:MAX_SEGMENT_LENGTH].lower()
+
+
+def _is_from_public_page(origin: Origin) -> bool:
     """Return whether a browser has sent the request from a public page of the same site."""
     if origin.header("sec-fetch-site") not in ("same-origin", "same-site"):
         return False

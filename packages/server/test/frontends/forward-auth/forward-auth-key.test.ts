@@ -39,9 +39,10 @@ test("the last public address counts, unless a setting names the hops", () => {
 
 // The service reads its environment once, so the library's own test has the cases that depend on it.
 test.for(VISITOR_CASES.filter(({ variable }) => !variable))("$name", ({ peer, requests }) => {
-  for (const { headers, key } of requests) {
+  for (const { path = "/", headers, key } of requests) {
     const hops = [headers["x-forwarded-for"] ?? [], peer].flat().join(", ");
-    assert.equal(keyOf({}, { ...headers, ...via(hops) }), key, JSON.stringify(headers));
+    const sent = { ...headers, ...via(hops), "x-forwarded-uri": path };
+    assert.equal(keyOf({}, sent), key, JSON.stringify(headers));
   }
 });
 
