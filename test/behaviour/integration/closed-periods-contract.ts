@@ -7,6 +7,7 @@ import { test } from "vitest";
 import type { World } from "../traps/worlds.ts";
 
 const DAY_MS = 86_400_000;
+const FINAL_AFTER_MS = 120_000;
 const key = { policy: "api", key: "k" };
 const month = (limit: number, more = {}) =>
   calendarWindow({ name: "month", limit, per: "month", ...more });
@@ -50,11 +51,11 @@ export function closedPeriodsContract(world: World): void {
     );
   }
 
-  test("a period has the plan, limit and grants of its last check, before and after the next one", async () => {
+  test("a period has its plan, limit and grants, before and after the next check", async () => {
     const { limiter, use } = await open();
     const request = { ...key, plan: "small" };
     const grants = [limiter.prepareGrant(request, { id: "order", units: 15, limit: "month" })];
-    await use(10, "pro");
+    await use(10, "small");
     await limiter.check({ ...request, grants, cost: 20 });
     assert.equal((await limiter.usage(key)).closedPeriods, undefined);
 
@@ -65,6 +66,29 @@ export function closedPeriodsContract(world: World): void {
     await use(1, "pro");
     assert.deepEqual((await limiter.usage(key)).closedPeriods, [january]);
   });
+
+  test.for(["small", "daily"])(
+    "a period keeps its largest terms after a denial under %s",
+    async (plan) => {
+      const day = month(20, { name: "day", per: "day", keepPrevious: true });
+      const daily = [day, month(20, { name: "quota" })];
+      const { limiter, use } = await open({ ...api, plans: { ...api.plans, daily } });
+      await use(120, "pro");
+      assert.equal((await limiter.check({ ...key, plan })).allowed, false);
+      assert.equal((await limiter.usage(key)).plan, plan);
+
+      await goTo("02-01");
+      await use(1, "pro");
+      await goTo("03-01");
+      await use(2, "small");
+      await goTo("04-01");
+      const { closedPeriods = [] } = await limiter.usage(key);
+      assert.deepEqual(
+        closedPeriods.map(({ used, limit, plan }) => `${used} of ${limit} ${plan}`),
+        ["120 of 5000 pro", "1 of 5000 pro", "2 of 20 small"],
+      );
+    },
+  );
 
   test.for(["an idle", "a busy"])("%s key keeps a month for 93 days", async (kind) => {
     const { limiter, use } = await open();
@@ -227,102 +251,110 @@ export function closedPeriodsContract(world: World): void {
     await limiter.usage(key);
   }
 
-  test("late units join the period of their time, even if the store has not seen it", async () => {
+  test("late units join the period of their time for two minutes, even if the store has not seen it", async () => {
     const { limiter, use } = await open();
     await use(100, "pro");
-    await goTo("01-10");
-    await limiter.reset(key);
-    await goTo("01-15");
-    await owe(limiter, 20, "01-08", "pro");
-    await owe(limiter, 3, "01-12", "pro");
-
-    await goTo("03-02");
+    await goTo("02-01");
+    await world.pass(FINAL_AFTER_MS - 1);
     await owe(limiter, 40, "01-31", "pro");
     await owe(limiter, -5, "01-30", "pro");
+    assert.equal((await limiter.usage(key)).limits[1]!.used, 0);
+
+    await goTo("03-01");
+    await world.pass(1_000);
     await owe(limiter, 7, "02-20");
     await owe(limiter, 1, "03-01");
     assert.equal((await limiter.usage(key)).limits[1]!.used, 1);
-    assert.deepEqual(await rowsOf(limiter), [
-      "01-01 01-10 120 pro reset",
-      "01-10 02-01 38 pro",
-      "02-01 03-01 7",
-    ]);
+    assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 135 pro", "02-01 03-01 7"]);
+  });
+
+  test("from then on, units, refunds and settlements are billed in the current period", async () => {
+    const { limiter, use } = await open({ limits: [month(1_000, { keepPrevious: true })] });
+    await use(500);
+    await goTo("01-31");
+    await world.pass(DAY_MS - 1_000);
+    const reservation = await limiter.reserve({ ...key, cost: 100 });
+    await world.pass(1_000 + FINAL_AFTER_MS);
+    await owe(limiter, 400, "01-31");
+    await owe(limiter, -5, "01-30");
+    await limiter.settle(reservation, 40);
+
+    // Refunds lower the bill, but free no quota of another month.
+    assert.partialDeepStrictEqual((await limiter.usage(key)).limits[0], {
+      used: 400,
+      previous: 600,
+    });
+    assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 600"]);
+    await goTo("03-01");
+    assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 600", "02-01 03-01 335"]);
+  });
+
+  test("a refund for a final period makes an unused one negative, by the billed units at most", async () => {
+    const { limiter, use } = await open();
+    await use(30);
+    await goTo("02-10");
+    await owe(limiter, -999, "01-30");
+    await goTo("03-01");
+    assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 30", "02-01 03-01 -30"]);
   });
 
   test("late units count once in a day and once in its month", async () => {
     const day = month(50, { name: "day", per: "day", keepPrevious: true });
     const { limiter, use } = await open({ limits: [day, month(100)] });
-    await goTo("01-31");
+    await goTo("01-30");
     await use(1);
+    await goTo("01-31");
+    await world.pass(FINAL_AFTER_MS);
+    await owe(limiter, 2, "01-30");
     await goTo("02-01");
-    await owe(limiter, 2, "01-31");
-    await owe(limiter, 4, "01-30");
-    const rows = ["01-01 02-01 7", "01-30 01-31 4", "01-31 02-01 3"];
+    await owe(limiter, 4, "01-31");
+    const rows = ["01-01 02-01 7", "01-30 01-31 1", "01-31 02-01 6"];
     assert.deepEqual((await rowsOf(limiter)).sort(), rows);
   });
 
-  test("late units from before a move stay out of the new period", async () => {
+  test.for([
+    ["move", FINAL_AFTER_MS - 1, ["01-01 01-10 520 move", "01-10 01-20 7 late"]],
+    ["move", FINAL_AFTER_MS, ["01-01 01-10 500 move", "01-10 01-20 27 late"]],
+    ["reset", FINAL_AFTER_MS - 1, ["01-01 01-10 520 reset", "01-10 02-01 7"]],
+    ["reset", FINAL_AFTER_MS, ["01-01 01-10 500 reset", "01-10 02-01 27"]],
+  ] as const)("late units and refunds come after a %s and %i ms", async ([cause, ms, rows]) => {
     const { limiter, use } = await open();
+    const plan = cause === "move" ? "late" : undefined;
     await use(500);
     await goTo("01-10");
-    await use(7, "late");
-    await goTo("01-11");
-    await owe(limiter, 30, "01-09", "late");
+    if (cause === "reset") await limiter.reset(key);
+    await use(7, plan);
+    await world.pass(ms);
+    await owe(limiter, 30, "01-09", plan);
+    await owe(limiter, -10, "01-09", plan);
     await goTo("02-02");
-    assert.deepEqual(await rowsOf(limiter), ["01-01 01-10 530 move", "01-10 01-20 7 late"]);
-  });
-
-  test("late units under a former plan leave the plan of a period in use", async () => {
-    const { limiter, use } = await open();
-    await use(10, "small");
-    await goTo("01-20");
-    await use(3_000, "pro");
-    await owe(limiter, 1, "01-19", "small");
-    await goTo("03-02");
-    await use(900, "pro");
-    await owe(limiter, 2, "02-27", "small");
-    await goTo("04-02");
-    const rows = ["01-01 02-01 3011 pro", "02-01 03-01 2 small", "03-01 04-01 900 pro"];
     assert.deepEqual(await rowsOf(limiter), rows);
   });
 
-  test("late units that only a larger plan has allowed put that plan on their period", async () => {
+  test.for([
+    ["small", "pro"],
+    ["pro", "small"],
+  ])("late units leave the larger plan on their period: %s, then %s", async ([first, second]) => {
     const { limiter, use } = await open();
-    await use(10, "small");
+    await use(10, first);
     await goTo("01-20");
-    await owe(limiter, 3_000, "01-19", "pro");
+    await owe(limiter, 3_000, "01-19", second);
     await goTo("02-02");
     assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 3010 pro"]);
   });
 
-  test.for([
-    ["yearly", ["01-01 01-10 11 small change"]],
-    ["late", ["01-01 01-10 11 small move", "01-10 01-20 507 late"]],
-  ] as const)(
-    "late units under former limits close no period of the plan %s",
-    async ([plan, rows]) => {
-      const { limiter, use } = await open();
-      await use(10, "small");
-      await goTo("01-10");
-      await use(500, plan);
-      await goTo("01-11");
-      await owe(limiter, 1, "01-09", "small");
-      await use(7, plan);
-      await goTo("02-02");
-      assert.deepEqual(await rowsOf(limiter), rows);
-    },
-  );
-
-  test("a late refund reaches a period that has closed early", async () => {
+  test("late units under a former billing day move the key, and each unit is billed once", async () => {
     const { limiter, use } = await open();
-    await use(100);
+    await use(10, "small");
     await goTo("01-10");
-    await limiter.reset(key);
+    await use(500, "late");
     await goTo("01-11");
-    await use(50);
-    await owe(limiter, -40, "01-09");
+    await owe(limiter, 1, "01-09", "small");
     await goTo("02-02");
-    assert.deepEqual(await rowsOf(limiter), ["01-01 01-10 60 reset", "01-10 02-01 50"]);
+    assert.deepEqual(await rowsOf(limiter), [
+      "01-01 01-10 10 small move",
+      "01-10 01-11 501 late move",
+    ]);
   });
 
   test("the early periods of a year stay until it can be exported", async () => {

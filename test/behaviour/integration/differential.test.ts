@@ -76,6 +76,7 @@ test("memory and Redis end the same units while periods move", {
 }, async (context) => {
   const server = await startOwnRedis(context);
   await holdEqual(server, MOVING_PERIODS, { numRuns: sized(200, 20) });
+  await holdEqual(server, withServed(MOVING_PERIODS), { numRuns: sized(200, 10) });
 });
 
 test("memory and Redis give waiters the same turns", {

@@ -287,22 +287,21 @@ inEveryWorld("usage", (world) => {
     assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 0 });
   });
 
-  test("an estimate that is settled after its period leaves the total of that period, and no other", async () => {
+  test("an estimate that is settled after its period leaves the total of that period until it is final", async () => {
     const limiter = openWith(world, calendarWindow({ limit: 100, per: "day", keepPrevious: true }));
     const reserve = () => limiter.reserve({ ...key, cost: 48 }, { ttl: "1d" });
 
     await passPeriodEnd(world, limiter, { offsetMs: -1 });
     const [early, late] = [await reserve(), await reserve()];
 
-    await world.pass(DAY_MS / 2);
+    await world.pass(120_000);
     await limiter.check({ ...key, cost: 7 });
     await limiter.settle(early, 1);
     assert.deepEqual(await totalsOf(limiter), { used: 7, previous: 1 + 48 });
 
-    await limiter.extend(late);
-    await passPeriodEnd(world, limiter, { offsetMs: 0 });
+    await world.pass(1);
     assert.equal((await limiter.settle(late, 1)).settled, true);
-    assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 7 });
+    assert.deepEqual(await totalsOf(limiter), { used: 7, previous: 1 + 48 });
   });
 });
 

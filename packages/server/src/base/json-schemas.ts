@@ -36,6 +36,9 @@ export const flag = (description?: string) => about(v.boolean(), description);
 export const count = (description?: string) =>
   about(v.number(), { type: "integer", minimum: 0, description });
 
+export const integer = (description?: string) =>
+  about(v.number(), { type: "integer", description });
+
 /** ISO 8601, in UTC. */
 export const time = (description?: string) =>
   about(v.string(), { format: "date-time", description });

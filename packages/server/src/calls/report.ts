@@ -14,7 +14,6 @@ import { boundedList, callId, costByUnit } from "./request-fields.ts";
 import { keyRequest } from "./requests.ts";
 
 export const MAX_SUMS = 256;
-/** Older units would change a period that has been billed long ago. */
 const MAX_AGE_MS = 31 * 86_400_000;
 /** In `costByUnit`, it stands for the limits without a unit. */
 const NO_UNIT = "";
@@ -33,7 +32,7 @@ const sum = resource("Sum", {
   ),
   ageMs: optionalOf(
     v.number("a number"),
-    "The milliseconds since the units were served, at most 31 days. They count in the period of that time.",
+    "Milliseconds since the units were served, at most 31 days. They count in the period of that time, if not final.",
   ),
   id: optionalOf(
     callId,

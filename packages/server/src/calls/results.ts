@@ -4,7 +4,7 @@
 import type { ClosedPeriod, Crossing, Decision, KeyUsage, LimitStatus, LimitUsage } from "tidegate";
 import { SOURCES } from "tidegate/internal/options";
 import * as v from "valibot";
-import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
+import { about, count, flag, integer, listOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
 import { ttlMs } from "./request-fields.ts";
 import { requestList } from "./requests.ts";
@@ -188,15 +188,17 @@ const limitUsage = resource("LimitUsage", {
 export const closedPeriod = resource("ClosedPeriod", {
   name: text("The name of the limit."),
   unit: v.optional(text()),
-  plan: v.optional(text("The plan of the period's last check.")),
+  plan: v.optional(text("The plan that had the largest limit in the period.")),
   limit: v.optional(
     count(
-      "The limit of the period's last check, including grants. It is absent if the plan, the limit and the " +
+      "The largest limit of the period, including grants. It is absent if the plan, the limit and the " +
         "grants are unknown, as for a total that Tidegate 0.2 has kept.",
     ),
   ),
   granted: v.optional(count("The part of the limit that came from grants.")),
-  used: count("The units that were served in the period."),
+  used: integer(
+    "The units that are billed in the period. Refunds for earlier periods can make them negative.",
+  ),
   periodStart: v.optional(text("In ISO 8601 and UTC. It is absent if it is unknown.")),
   periodEnd: text(),
   closedBy: v.optional(

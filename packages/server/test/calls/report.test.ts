@@ -136,12 +136,12 @@ test("reported units reach a threshold", async () => {
   assert.partialDeepStrictEqual(crossed, [{ key: "ada", threshold: 0.8, used: 9 }]);
 });
 
-test("a late refund with an id lowers the month in which it was made", async () => {
+test("a late refund with an id lowers the month in which it was made, before that is final", async () => {
   const clock = manualClock(Date.parse("2027-01-31T23:50Z"));
   const limits = [calendarWindow({ limit: 1_000, per: "month" })];
   const limiter = createLimiter({ policies: { api: { limits } }, clock });
   await limiter.check({ ...API, cost: 100 });
-  clock.advanceMs(15 * 60_000);
+  clock.advanceMs(11 * 60_000);
   await limiter.check({ ...API, cost: 50 });
 
   const refund = { request: API, unitsOf: () => -40, ageMs: 10 * 60_000, id: "order-7" };

@@ -11,8 +11,8 @@ import type { Policy } from "../policy/policy.ts";
 import { omitUndefined } from "./optional-fields.ts";
 
 /**
- * A past period of a calendar window, with the plan and the limit of its last check. Only units that were served in it
- * can still change it. A period without units is not kept.
+ * A past period of a calendar window, with the largest limit that it has had, and the plan of that. It is final two
+ * minutes after its end: later units and refunds are billed in the current period. A period without units is not kept.
  */
 export interface ClosedPeriod {
   readonly name: string;
@@ -24,7 +24,7 @@ export interface ClosedPeriod {
   readonly limit?: number;
   /** The part of `limit` that came from grants. Absent without any. */
   readonly granted?: number;
-  /** It includes the estimates of reservations that are still open. */
+  /** It includes the estimates of open reservations. Refunds for earlier periods can make it negative. */
   readonly used: number;
   /** In ISO 8601 and UTC. Absent if it is unknown. */
   readonly periodStart?: string;
@@ -42,7 +42,7 @@ export function buildClosedPeriods(
   stored: readonly StoredPeriod[],
   nowUs: number,
 ): ClosedPeriod[] {
-  const shown = stored.filter(({ used, end }) => used > 0 && end <= nowUs);
+  const shown = stored.filter(({ used, end }) => used !== 0 && end <= nowUs);
   return shown.map((period) => {
     const { plan, size, granted, used, end, closedBy } = period;
     return omitUndefined<ClosedPeriod>({

@@ -1,6 +1,7 @@
 // The admin command that writes the usage of many keys. It prints nothing until it has read them all, so that nobody
 // bills from half a file.
 
+import { setTimeout } from "node:timers/promises";
 import { writeCsvLine } from "../../base/csv.ts";
 import { formatNumber, printable } from "../../base/words.ts";
 import type { KeyList, UsageReport, UsageRow } from "../../node/reports/usage-resources.ts";
@@ -40,7 +41,14 @@ export async function usage(client: AdminClient, policy: string): Promise<string
     client.read<UsageReport>(`${policyPath(policy)}/usage`, { keys, from, to, previous });
 
   // This rejects a wrong range before a long search for keys.
-  const { rows: _, omitted = [], ...range } = await readBatch([]);
+  let first = await readBatch([]);
+  while (first.finalInMs) {
+    stderr.write(`waiting ${Math.ceil(first.finalInMs / 1_000)} s, until the range is final\n`);
+    await setTimeout(first.finalInMs);
+    first = await readBatch([]);
+  }
+  const { omitted = [] } = first;
+  const range = { from: first.from, to: first.to };
   const keys =
     file === undefined ? await listKeys(client, policy) : await readKeyFile(file, client.context);
 

@@ -1,11 +1,21 @@
 // The JSON by which the admin API reports the usage of many keys. The descriptions are public.
 
 import * as v from "valibot";
-import { count, listOf, optionalOf, resource, text, time } from "../../base/json-schemas.ts";
+import {
+  count,
+  integer,
+  listOf,
+  optionalOf,
+  resource,
+  text,
+  time,
+} from "../../base/json-schemas.ts";
 
 const usageRow = resource("UsageRow", {
   key: text("The key as it is in the request."),
-  plan: v.optional(text("The plan that the key has now, or had in a closed period.")),
+  plan: v.optional(
+    text("The plan that the key has now, or that had the largest limit in a closed period."),
+  ),
   unlimited: optionalOf(
     v.literal(true),
     "True if an override makes the key unlimited. Nothing is counted then, so the row has no numbers.",
@@ -13,7 +23,10 @@ const usageRow = resource("UsageRow", {
   name: v.optional(text("The name of the limit.")),
   unit: v.optional(text()),
   used: v.optional(
-    count("The spent units. Those of open reservations count only in a closed period."),
+    integer(
+      "The spent units. Those of open reservations count only in a closed period, which refunds for earlier " +
+        "periods can make negative.",
+    ),
   ),
   limit: v.optional(count("The limit, including grants.")),
   granted: v.optional(count("The part of the limit that comes from grants.")),
@@ -44,6 +57,9 @@ export const usageReport = resource("UsageReport", {
       text(),
       "The limits that have no rows, because their periods are not kept back to `from`.",
     ),
+  ),
+  finalInMs: v.optional(
+    count("The time until the range is final. Until then, only a request without keys succeeds."),
   ),
 });
 

@@ -15,6 +15,7 @@ import { createConfiguration } from "../../../src/configuration.ts";
 import type { Service } from "../../../src/service.ts";
 import { startNode } from "../../frontends/admin/support.ts";
 import { api as applicationPolicy, startDashboard } from "../../node/dashboard-support.ts";
+import { createAdminClient } from "../../service-support.ts";
 import { runHere } from "../support.ts";
 
 beforeAll(extendTimeouts);
@@ -23,6 +24,7 @@ const HEADER = "key,plan,name,unit,used,limit,granted,periodStart,periodEnd";
 const CLOSED_HEADER = `${HEADER},closedBy,unknown`;
 const JANUARY = "2040-01-01T00:00:00.000Z,2040-02-01T00:00:00.000Z";
 const DAY_MS = 86_400_000;
+const FINAL_AFTER_MS = 120_000;
 
 const month = (limit: number, more = {}) =>
   calendarWindow({ name: "month", limit, per: "month", ...more });
@@ -194,13 +196,40 @@ test("the export of a month leaves out days, of which only the last are kept", a
   const node = await startInJanuary(t, { limits: [day, month(100)] });
   node.clock.advanceMs(11 * DAY_MS);
   await node.check("ada", 7);
-  node.clock.advanceMs(DAY_MS);
+  node.clock.advanceMs(DAY_MS + FINAL_AFTER_MS);
 
   const ofMonth = await runUsage(node.service, "api --previous");
   assert.equal(ofMonth.stdout, `${CLOSED_HEADER}\nada,,month,,7,100,0,${JANUARY},,\n`);
   assert.match(ofMonth.stderr, /^warning: day is left out/);
   const ofDay = await runUsage(node.service, "api --from 2040-01-31 --to 2040-02-01");
   assert.match(ofDay.stdout, /^ada,,day,,7,9,/m);
+});
+
+test("it waits until the range is final, and units that arrive later are in the next one", async (t) => {
+  const node = await startInJanuary(t);
+  const report = (id: string, cost: number) =>
+    node.http("POST", "/v1/report", {
+      id,
+      sums: [{ policy: "api", key: "bob", cost, ageMs: DAY_MS }],
+    });
+  await node.check("bob", 50);
+  node.clock.advanceMs(12 * DAY_MS + FINAL_AFTER_MS - 20);
+
+  const january = runUsage(node.service, "api --previous");
+  await report("in time", 3);
+  const admin = createAdminClient(node.service.addresses.admin.port);
+  const body = { keys: ["bob"], previous: true };
+  assert.match(
+    (await admin("POST", "/admin/v1/policies/api/usage", body)).text,
+    /final only in 1 s/,
+  );
+  node.clock.advanceMs(20);
+  assert.match((await january).stdout, /^bob,,month,,53,/m);
+
+  await report("late", 40);
+  assert.equal((await runUsage(node.service, "api --previous")).stdout, (await january).stdout);
+  node.clock.advanceMs(30 * DAY_MS);
+  assert.match((await runUsage(node.service, "api --previous")).stdout, /^bob,,month,,40,/m);
 });
 
 test("a range that is invalid, unfinished or no longer kept is rejected", async (t) => {
@@ -270,46 +299,6 @@ test("the list of keys may be larger than a connection's memory", {
   await redis.client.eval(`for i = 1, 100000 do ${copy} end`, 1, name!, "x".repeat(190));
   const { keys } = await node.call<{ keys: string[] }>("GET", "/policies/api/keys");
   assert.equal(keys.length, 100_001);
-});
-
-test("it fails while another node owes units of the range", { skip: withoutRedis }, async (t) => {
-  const redis = await startRedis();
-  t.onTestFinished(() => redis.stop());
-  await redis.client.call("ACL", "SETUSER", "second", "on", ">word", "~*", "&*", "+@all");
-  const policies = { api: { ...api, timeout: "1s" } };
-  const first = await startNode(t, { policies, store: redis.url });
-  const proxy = await startFaultProxy({ target: redis.port });
-  t.onTestFinished(() => proxy.stop());
-  const store = `redis://second:word@127.0.0.1:${proxy.port}`;
-  const second = await startNode(t, { policies, store });
-  const from = new Date(Date.now() - DAY_MS).toISOString();
-  const exportUpTo = (to: Date) =>
-    runUsage(first.service, `api --from ${from} --to ${to.toJSON()}`);
-  const beforeOutage = new Date(Date.now() - 60_000);
-
-  const failsWith = (message: RegExp) =>
-    eventually(async () => {
-      const outcome = await exportUpTo(inOutage);
-      assert.partialDeepStrictEqual(outcome, { code: 2, stdout: "" });
-      assert.match(outcome.stderr, message);
-    });
-
-  await eventually(async () => assert.equal((await first.status()).nodes.length, 2));
-  await proxy.turn({ kind: "refuse" });
-  await eventually(async () => assert.equal((await second.check("bob")).source, "fallback"));
-  assert.equal((await second.check("ada", 7)).allowed, true);
-  const inOutage = new Date(Date.now() + 1);
-  await failsWith(/no report has arrived/);
-
-  // The second node can now send its report, but no counts.
-  await redis.client.call("ACL", "SETUSER", "second", "resetkeys", "~tidegate:{admin}:*");
-  await proxy.turn({ kind: "pass" });
-  await failsWith(/does not have all units of an outage yet/);
-  assert.equal((await exportUpTo(beforeOutage)).code, 0);
-
-  await redis.client.call("ACL", "SETUSER", "second", "~*");
-  await eventually(async () => assert.equal((await exportUpTo(inOutage)).code, 0));
-  assert.match((await runUsage(first.service, "api")).stdout, /^ada,pro,month,,7,/m);
 });
 
 test("a file has a key on each line, or a column of keys", async (t) => {

@@ -71,12 +71,6 @@ const CALLS: readonly Call[] = [
   { method: "GET", route: "/file", adminError: /403 .* for all policies/ },
   { method: "GET", route: "/changes", isOverview: true },
   { method: "POST", route: "/changes/copy", body: {}, adminError: /403 .* for all policies/ },
-  {
-    method: "POST",
-    route: "/nodes/forget",
-    body: { nodes: ["gone:8080"] },
-    adminError: /403 .* for all policies/,
-  },
   { method: "POST", route: "/changes/{id}/undo", body: {} },
 ];
 

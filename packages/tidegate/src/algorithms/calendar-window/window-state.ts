@@ -1,8 +1,22 @@
 // The numbers that a key stores for a calendar window. Its units are "own" if they were taken in that window, and
 // "earlier" if they were taken before the windows were moved to another day or time; see earlier-units.ts.
 
+import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state/state.ts";
 import { countOf, startOfCount } from "../window-count.ts";
+import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
+
+/** At most `limit` units per `period` of the calendar. */
+export interface CalendarWindowLimit extends LimitBase {
+  readonly algorithm: "calendar-window";
+  readonly period: CalendarPeriod;
+  readonly timeZone: string;
+  /** First day of the windows; undefined for the usual one. */
+  readonly startsOn: CalendarStart | undefined;
+  /** Local time at which they start, as "14:30" or "14:30:05"; undefined for midnight. */
+  readonly startsAt: string | undefined;
+  readonly calendar: Calendar;
+}
 
 // The state of a key, from numbers[at] on. The first two numbers are the counter of window-count.ts, which takes units.
 /** The start of the window. All instants are in microseconds. */

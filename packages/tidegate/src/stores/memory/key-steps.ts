@@ -6,9 +6,8 @@
 
 import { closeForRefundedReset } from "../../algorithms/calendar-window/periods/close.ts";
 import {
-  correctPeriods,
+  billLateUnits,
   type LateUnits,
-  listRefundedUnits,
   measureCounts,
 } from "../../algorithms/calendar-window/periods/late-units.ts";
 import { peek } from "../../algorithms/decide.ts";
@@ -93,7 +92,8 @@ export class KeySteps {
   /** Charges the whole cost of a denied request as a debt. Like any take, it stores which limits the request chose. */
   chargeDenied(part: Part, now: number): void {
     const location = this.#findOrAdd(part, now);
-    if (!hasOnlyPermits(part.policy)) location.table.setChoice(location.slot, part.policy.choice);
+    if (!hasOnlyPermits(part.policy))
+      location.table.setChoice(location.slot, part.policy.choice, now);
     this.#chargeAt(location, part, part.cost, now);
   }
 
@@ -115,8 +115,8 @@ export class KeySteps {
   }
 
   /**
-   * Gives back units of a part. Returns false if its key was reset after they were taken. They then go back only to
-   * their closed period.
+   * Gives back units of a part. Returns false if its key was reset after they were taken. They then lower only
+   * a bill.
    */
   give(part: Part, returned: Returned, now: number): boolean {
     const { policy, key } = part;
@@ -129,8 +129,8 @@ export class KeySteps {
     location?.table.changePeriods(location.slot, now, (limits, keyState) => {
       if (returned.isReset) return closeForRefundedReset(limits, keyState, before);
 
-      const late = listLateUnits(policy, returned);
-      return correctPeriods(limits, keyState, { late, before, isGivenBack: true });
+      const unitsOf = ({ index }: State) => [dateRefund(returned, index)];
+      return billLateUnits(limits, keyState, { unitsOf, before });
     });
     return isGiven;
   }
@@ -198,9 +198,10 @@ export class KeySteps {
   }
 }
 
-function listLateUnits({ limits }: Policy, { units, takenAt, receipt }: Returned): LateUnits[] {
-  if (takenAt !== TAKEN_LAST) return [{ units: -units, at: takenAt }];
-  return receipt === undefined ? [] : listRefundedUnits(limits, receipt);
+/** A node's refund has no instant, but a mark for each limit that keeps its periods. */
+function dateRefund({ units, takenAt, receipt }: Returned, index: number): LateUnits {
+  if (takenAt !== TAKEN_LAST || receipt === undefined) return { units: -units, at: takenAt };
+  return { units: -receipt.units[index]!, at: receipt.marks[index]! };
 }
 
 /** Brings the numbers of a state to its `now`, as a peek at a cost of 0 does. */

@@ -8,24 +8,24 @@
 //
 // A take may come from a waiter, a job that waits in schedule(). Waiters of different limiters take turns by age.
 
+import { WINDOW_START } from "../../algorithms/calendar-window/calendar.ts";
 import {
-  correctPeriods,
-  listServedUnits,
+  billLateUnits,
+  dateSpan,
   measureCounts,
 } from "../../algorithms/calendar-window/periods/late-units.ts";
 import {
-  addBeforeChange,
-  keepsChoice,
-} from "../../algorithms/calendar-window/periods/stale-terms.ts";
-import { sameRules } from "../../algorithms/compare-limits.ts";
+  FINAL_AFTER_US,
+  keepsPeriods,
+} from "../../algorithms/calendar-window/periods/retention.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
 import { type KeySpans, shiftSpans } from "../../algorithms/spans.ts";
 import { latestStart } from "../../algorithms/state/holds.ts";
-import { blockedFor, metadataOf } from "../../algorithms/state/metadata.ts";
+import { blockedFor } from "../../algorithms/state/metadata.ts";
 import { type Receipt, takeFrom, takeSpansFrom } from "../../algorithms/state/receipts.ts";
 import type { Refunds } from "../../algorithms/state/refunds.ts";
-import { stateOfLimit } from "../../algorithms/state/state.ts";
+import { type State, stateOfLimit } from "../../algorithms/state/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part, ServedUnits, TakeCommand, TakeWaiter } from "../../ports/store.ts";
@@ -42,8 +42,6 @@ export interface TakeAnswer extends PartAnswer {
   readonly location: KeyLocation;
   /** Whether this take has added the key to the store. */
   readonly isNewKey: boolean;
-  /** Whether served units have gone only to the key's closed periods. `state` is then a copy. */
-  readonly isUncounted: boolean;
 
   // From decideParts()
   wait: number;
@@ -82,15 +80,13 @@ export function takeParts(steps: KeySteps, command: TakeCommand, now: number): T
 function locateKeys(steps: KeySteps, command: TakeCommand, now: number): TakeAnswer[] {
   const answers: TakeAnswer[] = [];
   for (const part of command.parts) {
-    const unchanged = command.served && addServedBeforeChange(steps, command, answers.length, now);
-    const known = unchanged ?? steps.space.findAndConvert(part.policy, part.key, now);
+    const known = steps.space.findAndConvert(part.policy, part.key, now);
     const location = known ?? steps.add(part, now, answers);
     answers.push({
       part,
       location,
       isNewKey: known === undefined && !isShared(location),
-      isUncounted: unchanged !== undefined,
-      state: unchanged ? steps.peek(part, 0, now).state : stateAt(location, now),
+      state: stateAt(location, now),
       wait: 0,
       waits: new Array(part.policy.limits.length),
       blockedUs: 0,
@@ -100,32 +96,6 @@ function locateKeys(steps: KeySteps, command: TakeCommand, now: number): TakeAns
     });
   }
   return answers;
-}
-
-/**
- * Adds units from before a change of the key's limits only to their closed periods, because to convert the key would
- * close its current ones. Returns undefined if the units must be charged as usual.
- */
-function addServedBeforeChange(
-  { space }: KeySteps,
-  { parts, served, record }: TakeCommand,
-  index: number,
-  now: number,
-): KeyLocation | undefined {
-  const { policy, key } = parts[index]!;
-  const location = space.findAsStored(policy, key);
-  if (location === undefined || record?.holds) return undefined;
-
-  const { table, slot } = location;
-  if (sameRules(table.limitsOf(slot), policy.limits)) return undefined;
-
-  const spans = served!.spans[index]!.map((list) => shiftSpans(list, now - served!.now));
-  const late = listServedUnits(policy.limits, spans);
-  const metadata = late.length > 0 && addBeforeChange(table.stateWithMetadata(slot, now), late);
-  if (!metadata) return undefined;
-
-  table.changePeriods(slot, now, () => metadata);
-  return location;
 }
 
 /** Units that a node has served already need no decision. This only moves their spans to the store's clock. */
@@ -232,13 +202,6 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   const { permit = "", freshPermit, receiptUs = 0, record } = command;
   const { part, location, state, spans } = answer;
   const { policy, key, cost } = part;
-  if (answer.isUncounted) {
-    const none = policy.limits.map(() => []);
-    answer.receipt = takeSpansFrom(policy.limits, state, { cost, spans: none });
-    location.table.recountBytes(location.slot);
-    return;
-  }
-
   const refunds = receiptUs > 0 ? steps.ledgers.keepRefunds(part, receiptUs, now) : undefined;
 
   // A permit is a share of a concurrency limit. Its id is "" if the take asks for none.
@@ -249,11 +212,10 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
     storedPermit = permitName(location, key, freshPermit ? permit : ownCopy(permit));
   }
 
-  steps.reportCharge(policy, key, spans ? countLasting(spans, now) : cost);
-  const stored = spans && metadataOf(location.table.stateWithMetadata(location.slot, now)).choice;
-  if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice);
+  steps.reportCharge(policy, key, spans ? countLasting(part, spans, now) : cost);
+  if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice, now);
   answer.receipt = spans
-    ? takeServed(answer, spans, refunds, stored!)
+    ? takeServed(answer, spans, refunds)
     : takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
   location.table.chargeInactive(location.slot, cost, now);
 
@@ -270,29 +232,28 @@ function takeServed(
   { part: { policy, cost }, location, state }: TakeAnswer,
   spans: KeySpans,
   refunds: readonly Refunds[] | undefined,
-  storedChoice: string,
 ): Receipt {
-  const late = listServedUnits(policy.limits, spans);
-  const before = late.length > 0 ? measureCounts(policy.limits, state) : undefined;
+  const before = measureCounts(policy.limits, state);
   const receipt = takeSpansFrom(policy.limits, state, { cost, spans }, refunds);
+  if (before === undefined) return receipt;
 
-  if (before !== undefined) {
-    location.table.changePeriods(location.slot, state.now, (limits, keyState) => {
-      const metadata = correctPeriods(limits, keyState, { late, before });
-      const stored = { choice: storedChoice, before };
-      return keepsChoice(limits, keyState, stored)
-        ? { ...metadata, choice: storedChoice }
-        : metadata;
-    });
-  }
+  const unitsOf = (ofLimit: State) =>
+    spans[ofLimit.index]!.filter(({ units }) => units > 0).map((span) => dateSpan(ofLimit, span));
+  location.table.changePeriods(location.slot, state.now, (limits, keyState) =>
+    billLateUnits(limits, keyState, { unitsOf, before }),
+  );
   return receipt;
 }
 
-/** Gossip's peers count a charge as new, so they get only the served units that still count under any limit. */
-function countLasting(spans: KeySpans, now: number): number {
-  const sums = spans.map((list) =>
-    list.reduce((sum, { units, until }) => (until > now ? sum + units : sum), 0),
-  );
+/** Gossip's peers count a charge as new, so they get only the served units that count now under any limit. */
+function countLasting({ policy }: Part, spans: KeySpans, now: number): number {
+  const sums = policy.limits.map((limit, index) => {
+    const isCarried =
+      keepsPeriods(limit) &&
+      now >= limit.calendar.boundariesAround(now)[WINDOW_START]! + FINAL_AFTER_US;
+    const lasting = spans[index]!.filter(({ until }) => isCarried || until > now);
+    return lasting.reduce((sum, { units }) => sum + units, 0);
+  });
   return Math.max(...sums);
 }
 

@@ -1,14 +1,9 @@
--- Corrects closed periods by units that arrive late. Twin of late-units.ts: call measureCounts(), change the counts,
--- and then call correct(). Each element of `late` has these fields:
---
---   units        below 0 for a refund
---   at           when they were served
---   index        optional: they are only for the limits whose periods are as long as those of this limit
---   boundaries   by limit: those of its windows around that instant. Nil if the store has counted the units before, so
---                that a period without a record has none to give back
+-- Bills the units that arrive after their period has closed. Twin of late-units.ts: call measureCounts(), change the
+-- counts, and then call bill().
 
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
+local Drafts = require('periods/drafts')
 local PeriodRecord = require('periods/record')
 local Windows = require('periods/windows')
 
@@ -23,115 +18,88 @@ function LateUnits.measureCounts(key)
   return before
 end
 
--- Returns the late units of a node's refund. It names an instant for each limit that keeps its periods, and only the
--- first limit of each length counts.
-function LateUnits.listRefunded(key, units, receipt)
-  local late, seen = {}, {}
-  for _, window in ipairs(Windows.list(Windows.countsOf(key, key.states), '', {})) do
-    local index, length = window.index, PeriodRecord.periodOfRule(window.limit.rule)
-    if receipt.marks[index] and not seen[length] then
-      local given = units - (receipt.lacking and receipt.lacking[index] or 0)
-      late[#late + 1] = { units = -given, at = receipt.marks[index], index = index }
-    end
-    seen[length] = true
-  end
-  return late
-end
-
-function LateUnits.contains(period, at)
-  return period.start > 0 and period.start <= at and at < period.ends and period.ends <= Call.now
-end
-
 -- Whether a period has counted in the place of a limit: it has the same length, or a change of limits has closed it.
 local function standsFor(period, window)
   local hasSameLength = PeriodRecord.periodOfRule(period.rule) == PeriodRecord.periodOfRule(window.limit.rule)
   return hasSameLength or period.closedBy == 'change'
 end
 
-local function isRecordedIn(periods, window)
-  for _, period in ipairs(periods) do
-    if standsFor(period, window) then
-      return true
-    end
-  end
-  return false
-end
-
--- Adds a period for units in a window that the store has not seen. It leaves out the times of other periods.
-local function addPeriod(record, window, item)
-  local at, boundaries = item.at, item.boundaries[window.index]
-  local first = 1
-  while boundaries[first + 2] and boundaries[first + 1] <= at do
-    first = first + 1
-  end
-
-  local start, ends = boundaries[first], boundaries[first + 1]
-  for _, other in ipairs(record.closed) do
-    if standsFor(other, window) then
-      start = other.ends <= at and math.max(start, other.ends) or start
-      ends = other.start > at and math.min(ends, other.start) or ends
-    end
-  end
-  PeriodRecord.add(record, window, { start = start, ends = ends, used = item.units, closedBy = 'end' })
-end
-
-local function lengthOf(limitOrPeriod)
-  return PeriodRecord.periodOfRule(limitOrPeriod.rule)
-end
-
--- The period of a former limit may have a length that the key no longer has. It then gets the first limit's units.
-local function findCountingLength(period, windows)
-  for _, window in ipairs(windows) do
-    if lengthOf(window.limit) == lengthOf(period) then
-      return lengthOf(period)
-    end
-  end
-  return lengthOf(windows[1] and windows[1].limit or period)
-end
-
-local function placeInWindow(record, window, item, containing)
-  local isRecorded = isRecordedIn(containing, window)
-  local isInWindow = item.at >= CalendarWindow.startOf(window.state)
-  if item.at >= Windows.startOfPeriod(window) or isInWindow and not isRecorded then
-    window.currentUnits = (window.currentUnits or 0) + item.units
-  else
-    window.hasLateUnits = true
-    if not isRecorded and item.boundaries then
-      addPeriod(record, window, item)
-    end
-  end
-end
-
--- `length` is nil if the units are for all periods.
-local function placeUnits(record, windows, item, length)
-  local containing = {}
+-- Returns the closed period in which a limit has counted at an instant. The limit may have had another name.
+local function findPeriod(record, window, at)
+  local first = nil
   for _, period in ipairs(record.closed) do
-    if LateUnits.contains(period, item.at) then
-      if not length or findCountingLength(period, windows) == length then
-        period.used = period.used + item.units
+    local contains = period.start > 0 and period.start <= at and at < period.ends and period.ends <= Call.now
+    if contains and standsFor(period, window) then
+      if period.terms.name == window.terms.name then
+        return period
       end
-      containing[#containing + 1] = period
+      first = first or period
     end
   end
-
-  for _, window in ipairs(windows) do
-    if not length or lengthOf(window.limit) == length then
-      placeInWindow(record, window, item, containing)
-    end
-  end
+  return first
 end
 
--- The key must be advanced. `before` is the result of measureCounts().
-function LateUnits.correct(key, late, before)
-  local record, windows = Windows.load(key)
-  for _, item in ipairs(late) do
-    placeUnits(record, windows, item, item.index and lengthOf(key.limits[item.index]))
+-- Gives a key a period that ends with the last window.
+local function addEndedPeriod(record, window, late)
+  local start, ends = 0, CalendarWindow.startOf(window.state)
+  for _, boundary in ipairs(late.boundaries) do
+    start = boundary < ends and boundary or start
+  end
+  for _, other in ipairs(record.closed) do
+    if standsFor(other, window) and other.ends < ends then
+      start = math.max(start, other.ends)
+    end
+  end
+  PeriodRecord.add(record, window, { start = start, ends = ends, used = late.units, closedBy = 'end' })
+end
+
+-- Whether an instant is in an earlier window, or before the end of a period that has closed in this one.
+local function isLate(record, window, at)
+  return at < math.max(CalendarWindow.startOf(window.state), math.min(window.since, PeriodRecord.lastEnd(record)))
+end
+
+-- Adds units to the record. Returns those that the current period must take instead, which has `used` so far.
+local function place(record, window, late, used)
+  local units = late.units
+  if not isLate(record, window, late.at) then
+    return units
   end
 
+  -- Any period that contains this instant is not final yet.
+  local at = math.max(late.at, Call.now - CalendarWindow.FINAL_AFTER_US)
+  local period = findPeriod(record, window, at)
+  if period then
+    period.used = period.used + math.max(units, -math.max(period.used, 0))
+  elseif units <= 0 then
+    -- The refund lowers the current bill, but not the count, or a key could save up one quota for the next.
+    local final = findPeriod(record, window, late.at)
+    local credit = math.min(-units, used + (final and final.used or 0))
+    if credit > 0 then
+      local draft = Drafts.open(record, window)
+      draft.used = draft.used - credit
+    end
+  elseif at >= CalendarWindow.startOf(window.state) then
+    return units
+  else
+    addEndedPeriod(record, window, late)
+  end
+  return 0
+end
+
+-- The key must be advanced. `before` is the result of measureCounts(). `lateByLimit` has lists of tables with:
+--   units        below 0 for a refund
+--   at           when they were served
+--   boundaries   only for a charge: those of the limit's windows around the present, in ascending order
+function LateUnits.bill(key, lateByLimit, before)
+  local record, windows = Windows.load(key)
   for _, window in ipairs(windows) do
-    if window.hasLateUnits then
-      local excess = CalendarWindow.ownUnits(window.state) - before[window.index] - (window.currentUnits or 0)
-      window.recorded = window.recorded + excess
+    local used, isConcerned = before[window.index] - window.recorded, false
+    for _, late in ipairs(lateByLimit[window.index]) do
+      isConcerned = isConcerned or isLate(record, window, late.at)
+      used = used + place(record, window, late, used)
+    end
+    if isConcerned then
+      window.recorded = CalendarWindow.ownUnits(window.state) - used
     end
   end
   Windows.save(key, windows)

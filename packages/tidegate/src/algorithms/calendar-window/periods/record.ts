@@ -29,7 +29,7 @@ export interface StoredPeriod extends Terms {
   /** 0 if it is unknown. */
   start: number;
   end: number;
-  /** Below 0 while a late refund is ahead of its units. */
+  /** Below 0 if the refunds for earlier periods exceed its own units. */
   used: number;
   readonly closedBy: ClosedBy;
 }
@@ -49,6 +49,7 @@ export interface PeriodRecord {
   until: number;
   /** By limit that keeps its periods. A missing element is WHOLE_WINDOW. */
   open: OpenPeriod[];
+  /** It also has the drafts of current periods; see drafts.ts. */
   readonly closed: StoredPeriod[];
 }
 

@@ -1,10 +1,10 @@
 // Which limits keep their closed periods, and for how long. Lua twin: KEPT_DAYS in record.lua.
 
-import { DAY_US } from "../../../platform/time-units.ts";
+import { DAY_US, MINUTE_US } from "../../../platform/time-units.ts";
 import type { LimitBase } from "../../limit-base.ts";
 import type { State } from "../../state/state.ts";
-import type { CalendarWindowLimit } from "../arithmetic.ts";
 import type { CalendarPeriod } from "../calendar.ts";
+import type { CalendarWindowLimit } from "../window-state.ts";
 import { calendarEndOf, ownUnitsOf } from "../window-state.ts";
 
 /**
@@ -17,6 +17,9 @@ export const KEPT_DAYS: Readonly<Record<CalendarPeriod, number>> = {
   month: 93,
   year: 366 + 93,
 };
+
+/** For this long after its end, a period still takes late units and refunds. Lua twin: arithmetic.lua. */
+export const FINAL_AFTER_US = 2 * MINUTE_US;
 
 type AnyLimit = LimitBase & { readonly algorithm: string };
 

@@ -1,5 +1,6 @@
 // The terms of a key's current periods: the plan, and the name and size of each limit. A period usually closes long
 // after its last check, when the key may have another plan. So each check leaves its terms in the key's choice.
+// If they shrink, drafts.ts keeps the larger ones.
 //
 // "pro/month:1500:500/day:100" is the plan "pro" with two limits that keep their periods. The first has a size of
 // 1,500, of which 500 are granted. Lua twin: windows.lua.

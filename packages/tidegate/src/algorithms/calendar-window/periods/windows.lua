@@ -26,6 +26,10 @@ function Windows.withoutTerms(choice)
   return rest and string.match(rest, '^(.-) *$') or choice
 end
 
+function Windows.unknownTerms(limit)
+  return { name = limit.id, plan = '', size = UNKNOWN_SIZE, granted = 0 }
+end
+
 local function decodeTerms(text)
   local list, plan = {}, string.match(text, '^[^/]*')
   for name, size, granted in string.gmatch(text, '/([^/:]+):(%d+):?(%d*)') do
@@ -64,7 +68,7 @@ function Windows.list(counts, choice, openPeriods)
         limit = count.limit,
         state = count.state,
         index = count.index,
-        terms = allTerms[position] or { name = count.limit.id, plan = '', size = UNKNOWN_SIZE, granted = 0 },
+        terms = allTerms[position] or Windows.unknownTerms(count.limit),
         since = open and open.since or 0,
         recorded = open and open.recorded or 0,
       }

@@ -22,7 +22,7 @@ import { decodeTerms, type Terms, unknownTerms } from "./terms.ts";
 
 /** One limit of a key, with its current period. */
 export interface Window {
-  readonly limit: CalendarWindowLimit;
+  readonly limit: CompiledLimit & CalendarWindowLimit;
   /** Its `index` is that of the limit among all limits of the key. */
   readonly state: State;
   readonly terms: Terms;

@@ -27,13 +27,13 @@ export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt
   if (blockedAt > askedAt) return;
 
   table.unblock(slot);
-  table.setChoice(slot, LIFTED);
+  table.setChoice(slot, LIFTED, memory.now());
 }
 
 /** Call it after a denial of a key whose block was lifted. */
 export function keepLifted(memory: InMemory, { policy, key }: Part): void {
   const location = memory.keys.findAsStored(policy, key);
-  location?.table.setChoice(location.slot, LIFTED);
+  location?.table.setChoice(location.slot, LIFTED, memory.now());
 }
 
 /** Whether a key under `blockFor` has not been charged since its block was lifted. */

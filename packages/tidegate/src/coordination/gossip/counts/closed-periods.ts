@@ -2,8 +2,7 @@
 // units that it has received by then. These functions add the rest, and return the key's new metadata.
 
 import {
-  contains,
-  createPeriod,
+  addToEndedPeriod,
   standsFor,
 } from "../../../algorithms/calendar-window/periods/late-units.ts";
 import { addPeriod, decodeRecord } from "../../../algorithms/calendar-window/periods/record.ts";
@@ -30,15 +29,8 @@ export function addToEndedPeriods(
   const windows = listWindows(limits, keyState, record.open);
   for (const window of windows) {
     const units = unitsByLimit[window.state.index]!;
-    if (units === 0) continue;
-
-    const at = startOfCount(window.state) - 1;
-    const candidates = record.closed.filter(
-      (period) => contains(period, at, keyState.now) && standsFor(period, window),
-    );
-    const period = candidates.find(({ name }) => name === window.terms.name) ?? candidates[0];
-    if (period === undefined) addPeriod(record, createPeriod(record, window, units, at));
-    else period.used += units;
+    if (units !== 0)
+      addToEndedPeriod(record, window, { units, at: startOfCount(window.state) - 1 });
   }
   return withRecord(keyState, record, windows);
 }

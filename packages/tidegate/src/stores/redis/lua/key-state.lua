@@ -5,6 +5,7 @@
 
 local Call = require('call')
 local ChangedLimits = require('changed-limits')
+local Drafts = require('periods/drafts')
 local Metadata = require('metadata')
 local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
@@ -65,9 +66,22 @@ function KeyState.chargeInactive(key, units)
   end
 end
 
+-- Remembers that a key was checked under the choice of its policy. Call it before the key gets its units.
+function KeyState.storeChoice(key)
+  if key.policy.keepsPeriods and key.metadata.choice ~= key.policy.choice and key.metadata.choice ~= '' then
+    Drafts.keepLargerTerms(key)
+  end
+  Metadata.storeChoice(key)
+end
+
 -- Takes a cost from all limits, after a peek that allowed it. Concurrency limits give units only to a `permit` id.
 -- `unitsByLimit` is optional, and receives the units that each limit gave.
 function KeyState.take(key, cost, permit, unitsByLimit)
+  local takesUnits = cost > 0 and (permit or key.policy.hasCounts)
+  if takesUnits and key.metadata ~= key.policy.metadata then
+    KeyState.storeChoice(key)
+  end
+
   local limits, states = key.limits, key.states
   for index = 1, #limits do
     local limit, state = limits[index], states[index]
@@ -84,11 +98,6 @@ function KeyState.take(key, cost, permit, unitsByLimit)
     end
   end
   KeyState.chargeInactive(key, cost)
-
-  local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-  if hasTakenUnits and key.metadata ~= key.policy.metadata then
-    Metadata.storeChoice(key)
-  end
 end
 
 -- Takes units even if they are not available.
@@ -131,7 +140,7 @@ function KeyState.recordDenied(key, cost, permit)
   end
 
   if math.max(KeyState.unusedFrom(key), metadata.blockedUntil) > Call.now then
-    Metadata.storeChoice(key)
+    KeyState.storeChoice(key)
   end
 end
 

@@ -53,13 +53,6 @@ function Keys.forPeek(position)
   return key
 end
 
--- Returns a key that is never written, and that no other command sees; nil if an earlier command has changed it.
--- The caller may write its record.
-function Keys.forRecord(position)
-  peeked[position] = nil
-  return not changed[position] and KeyReader.read(position, FOR_PEEK) or nil
-end
-
 -- Turns a key from forPeek() into one from forChange(). The peek must not have skipped any entries.
 function Keys.keepChanges(position, key)
   Entries.allowWrites(key.limits)

@@ -153,17 +153,6 @@ function Metadata.unblock(key)
   metadata.blockedUntil, metadata.blockUs = 0, 0
 end
 
-function Metadata.restoreChoice(key, choice)
-  unshare(key).choice = choice
-end
-
--- Whether the stored value of a key has other rules than its policy.
-function Metadata.hasOtherRules(key)
-  local rulesAt = key.value and Metadata.read({ value = key.value, metadata = Metadata.NONE })
-  local rules = key.policy.rules
-  return rulesAt and string.sub(key.value, rulesAt, rulesAt + #rules) ~= rules .. '|'
-end
-
 -- Remembers that a key was checked under the choice of its policy.
 function Metadata.storeChoice(key)
   if key.metadata.isShared then

@@ -4,6 +4,7 @@
 -- window; in a token bucket, the instant at which they would return by themselves. Units that have returned already
 -- are not given again. keys.lua describes the table of a key, whose ledger remembers its resets and refunds.
 
+local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local ClosePeriods = require('periods/close')
 local KeyState = require('key-state')
@@ -100,34 +101,38 @@ local function giveToCounts(key, units, receipt, isRollback)
   return true
 end
 
--- Returns nil if the units cannot be of a closed period.
+-- Returns the units by limit, for LateUnits.bill(); nil if none can be of a closed period. A node's refund has
+-- no instant, but a mark for each limit that keeps its periods.
 local function listLateUnits(key, units, receipt)
-  if receipt.takenAt ~= Numbers.NEVER then
-    return PeriodRecord.hasEndAfter(key, receipt.takenAt) and { { units = -units, at = receipt.takenAt } } or nil
-  end
+  local lateByLimit, mayBeLate = {}, false
+  for index, limit in ipairs(key.limits) do
+    local at, given = receipt.takenAt, units
+    if at == Numbers.NEVER and receipt.marks and receipt.marks[index] then
+      at, given = receipt.marks[index], units - (receipt.lacking and receipt.lacking[index] or 0)
+    end
 
-  local late = receipt.marks and LateUnits.listRefunded(key, units, receipt) or {}
-  for _, item in ipairs(late) do
-    if PeriodRecord.hasEndAfter(key, item.at) then
-      return late
+    lateByLimit[index] = { { units = -given, at = at } }
+    if limit.keptDays and at ~= Numbers.NEVER then
+      local start = math.max(limit.start, CalendarWindow.startOf(key.states[index]))
+      mayBeLate = mayBeLate or at < start or PeriodRecord.hasEndAfter(key, at)
     end
   end
-  return nil
+  return mayBeLate and lateByLimit or nil
 end
 
 -- Gives back units of a receipt, see receipts.lua. Returns false if the key was reset after they were taken. They then
--- go back only to their closed period.
+-- lower only a bill.
 -- `isRollback` means that their request never ran, because another of its keys was denied. `isReset` means that they
 -- stand for a reset in an outage.
 function ReturnUnits.toKey(key, units, receipt, isRollback, isReset)
-  local mayHavePeriods = key.policy.keepsPeriods or key.metadata.inactiveUntil > 0
-  local late = mayHavePeriods and not isReset and listLateUnits(key, units, receipt)
-  local before = (late or mayHavePeriods and isReset) and LateUnits.measureCounts(key)
+  local keepsPeriods = key.policy.keepsPeriods
+  local late = keepsPeriods and not isReset and listLateUnits(key, units, receipt)
+  local before = (late or keepsPeriods and isReset) and LateUnits.measureCounts(key)
 
   local isGiven = giveToCounts(key, units, receipt, isRollback)
   if late then
     KeyState.peek(key, 0) -- advances it to now
-    LateUnits.correct(key, late, before)
+    LateUnits.bill(key, late, before)
   elseif before then
     ClosePeriods.forRefundedReset(key, before)
   end

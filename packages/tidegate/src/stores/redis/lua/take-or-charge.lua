@@ -4,7 +4,6 @@ local Answers = require('answers')
 local Call = require('call')
 local KeyState = require('key-state')
 local Keys = require('keys')
-local Metadata = require('metadata')
 local Records = require('records')
 local Reply = require('reply')
 local Take = require('take')
@@ -16,7 +15,7 @@ local NO_PERMIT = ''
 local function chargePart(part)
   local key = Keys.forChange(part.position)
   if key.policy.hasCounts then
-    Metadata.storeChoice(key)
+    KeyState.storeChoice(key)
   end
   KeyState.charge(key, part.cost)
 end
