@@ -4,7 +4,14 @@
 
 import { DAY_US } from "../platform/time-units.ts";
 import { chargeSpanCalendarWindow } from "./calendar-window/arithmetic.ts";
-import { advance, type CompiledLimit, consumed, hasSpans, resetAfterUs } from "./dispatch.ts";
+import {
+  advance,
+  type CompiledLimit,
+  consumed,
+  hasSpans,
+  isPermits,
+  resetAfterUs,
+} from "./dispatch.ts";
 import { chargeSpanFixedWindow } from "./fixed-window/arithmetic.ts";
 import {
   chargeSpanSlidingLog,
@@ -60,13 +67,29 @@ export function takesDebt({ windowUs, soft }: CompiledLimit): boolean {
   return windowUs >= DAY_US && !soft;
 }
 
-/** Advances a state, and charges the units that still count, even beyond the limit. Returns their number. */
-export function chargeSpans(limit: CompiledLimit, state: State, spans: readonly Span[]): number {
+/** Whether a limit only paces its callers, so that it may count a unit later than it was served. */
+export function onlyPaces(limit: CompiledLimit): boolean {
+  const mayBeBilled = limit.algorithm === "calendar-window" || takesDebt(limit);
+  return !mayBeBilled && !limit.soft && !isPermits(limit);
+}
+
+/**
+ * Advances a state, and charges the units that still count. Returns their number.
+ * @param stopsAtLimit whether a limit that only paces takes no more units than it has room for.
+ */
+export function chargeSpans(
+  limit: CompiledLimit,
+  state: State,
+  spans: readonly Span[],
+  stopsAtLimit = false,
+): number {
   advance(limit, state);
 
+  const room = stopsAtLimit && onlyPaces(limit) ? limit.limit - consumed(limit, state) : Infinity;
   let charged = 0;
   for (const span of spans) {
-    if (span.units > 0) charged += chargeSpan(limit, state, span);
+    const units = Math.min(span.units, room - charged);
+    if (units > 0) charged += chargeSpan(limit, state, { ...span, units });
   }
   return charged;
 }

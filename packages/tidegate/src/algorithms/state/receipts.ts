@@ -68,11 +68,15 @@ export function takeFrom(
 export function takeSpansFrom(
   limits: readonly CompiledLimit[],
   keyState: State,
-  { cost, spans }: { readonly cost: number; readonly spans: KeySpans },
+  {
+    cost,
+    spans,
+    stopsAtLimit,
+  }: { cost: number; spans: KeySpans; stopsAtLimit?: boolean | undefined },
   refunds?: readonly Refunds[],
 ): Receipt {
   const units = mapLimits(limits, keyState, (limit, state) =>
-    chargeSpans(limit, state, spans[state.index]!),
+    chargeSpans(limit, state, spans[state.index]!, stopsAtLimit),
   );
   const marks = mapLimits(limits, keyState, (limit, state) =>
     issueMark(limit, state, refunds?.[state.index]),

@@ -1,8 +1,8 @@
 // Passes the requests of the coordination "hybrid" to the shared store, and handles a store that is slow but not down.
 //
 // Such a store answers, only too late for the request, so the policy's `onStoreFailure` decides as in an outage. Unlike
-// in an outage, the store is still charged in the background. Its denials then reach the denial cache, and limit the
-// key's next requests. A *part* is the cost of a request for one policy and key.
+// in an outage, the store is still charged in the background. Its answers then limit the key's next requests.
+// A *part* is the cost of a request for one policy and key.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { isPlainTake } from "../../ports/parts.ts";

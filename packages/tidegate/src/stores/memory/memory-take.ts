@@ -50,6 +50,7 @@ export interface TakeAnswer extends PartAnswer {
 
   // From acceptServed()
   spans?: KeySpans;
+  stopsAtLimit?: boolean | undefined;
 
   // From applyVerdict()
   receipt: PartAnswer["receipt"];
@@ -103,6 +104,7 @@ function acceptServed(served: ServedUnits, answers: readonly TakeAnswer[], now: 
   for (const [index, answer] of answers.entries()) {
     answer.waits.fill(0);
     answer.blockedUs = blockedFor(answer.state);
+    answer.stopsAtLimit = served.stopsAtLimit;
     answer.spans = served.spans[index]!.map((spans) => shiftSpans(spans, now - served.now));
   }
   return "allowed";
@@ -229,12 +231,12 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
 
 /** Charges the units that a node has served, to the counts and to the closed periods of their time. */
 function takeServed(
-  { part: { policy, cost }, location, state }: TakeAnswer,
+  { part: { policy, cost }, location, state, stopsAtLimit }: TakeAnswer,
   spans: KeySpans,
   refunds: readonly Refunds[] | undefined,
 ): Receipt {
   const before = measureCounts(policy.limits, state);
-  const receipt = takeSpansFrom(policy.limits, state, { cost, spans }, refunds);
+  const receipt = takeSpansFrom(policy.limits, state, { cost, spans, stopsAtLimit }, refunds);
   if (before === undefined) return receipt;
 
   const unitsOf = (ofLimit: State) =>

@@ -9,7 +9,7 @@ import { BACKGROUND, waitAtMost } from "../../../ports/timer.ts";
 import { throwUnavailable } from "../fallback/failure-answers.ts";
 import type { GuardContext } from "../guard-context.ts";
 import type { QueuedKind } from "../queue/call-queue.ts";
-import type { Loss, Sender } from "./entries.ts";
+import type { BacklogCall, Loss, Sender } from "./entries.ts";
 
 const WARNING_CHECK_MS = 1_000;
 const PING_MS = 400;
@@ -29,12 +29,16 @@ export class BacklogSender implements Sender {
   #cancelWarning: (() => void) | undefined;
 
   /** Tells the server's queue how to send a command, and what to do with its answer. */
-  readonly #queuedKind: QueuedKind<Command, Outcome> = {
-    nameOf: (command) => nameOfSmallest(partsOf(command)),
+  readonly #queuedKind: QueuedKind<BacklogCall, Outcome> = {
+    nameOf: ({ command }) => nameOfSmallest(partsOf(command)),
     purposeOf: () => "charge",
-    send: (command) => this.#context.store.run(command),
-    arrived: (command, outcome) => this.#recordAnswer(command, outcome),
-    late: (command, outcome) => this.#recordAnswer(command, outcome),
+    send: ({ command }) => this.#context.store.run(command),
+    arrived: ({ command }, outcome) => this.#recordAnswer(command, outcome),
+    late: (call, outcome) => {
+      call.onLateAnswer(outcome);
+      this.#recordAnswer(call.command, outcome);
+    },
+    neverRan: (call) => call.onNeverRan(),
     fallback: throwUnavailable,
   };
 
@@ -53,9 +57,9 @@ export class BacklogSender implements Sender {
     return circuit.isOpen ? "slow" : "up";
   }
 
-  async send(command: Command): Promise<Outcome> {
-    const { channel } = this.#context.circuits.routeParts(partsOf(command));
-    return channel.sendInBackground(this.#queuedKind, command, WEIGHT);
+  async send(call: BacklogCall): Promise<Outcome> {
+    const { channel } = this.#context.circuits.routeParts(partsOf(call.command));
+    return channel.sendInBackground(this.#queuedKind, call, WEIGHT);
   }
 
   /** Whether the store answers a ping, whatever its circuits say. */

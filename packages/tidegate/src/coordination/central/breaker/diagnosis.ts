@@ -70,7 +70,12 @@ export class Diagnosis implements SymptomLog {
 
   /** Whether the server has recently answered, only too late. */
   get isSlow(): boolean {
-    return this.#slowness.roundTripMs !== undefined;
+    return this.roundTripMs !== undefined;
+  }
+
+  /** The time of a slow server's latest answer; undefined if the server is fast enough, or dead. */
+  get roundTripMs(): number | undefined {
+    return this.#slowness.roundTripMs;
   }
 
   // Calls

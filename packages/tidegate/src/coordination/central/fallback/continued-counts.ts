@@ -16,7 +16,13 @@ import {
   windowEnd,
 } from "../../../algorithms/dispatch.ts";
 import { maxOfSpans, type Span } from "../../../algorithms/span.ts";
-import { chargeSpans, isSliding, type KeySpans, spansOf } from "../../../algorithms/spans.ts";
+import {
+  chargeSpans,
+  isSliding,
+  type KeySpans,
+  shiftSpans,
+  spansOf,
+} from "../../../algorithms/spans.ts";
 import { periodStartOf } from "../../../algorithms/state/holds.ts";
 import { freshState } from "../../../algorithms/state/key-state.ts";
 import { TAKEN_LAST } from "../../../algorithms/state/receipts.ts";
@@ -26,7 +32,7 @@ import { shareOfPolicy } from "../../../policy/shares/node-share.ts";
 import { OwedUnits } from "../../../ports/owed-units.ts";
 import type { Part } from "../../../ports/store.ts";
 import { changeState, readState, replaceUnits } from "../../../stores/memory/state-access.ts";
-import { isDoubtful } from "../backlog/entries.ts";
+import { isCarried, isDoubtful } from "../backlog/entries.ts";
 import type { Circuits } from "../breaker/circuits.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
 import { countsInMemory } from "./fallback-counts.ts";
@@ -58,16 +64,19 @@ export class ContinuedCounts {
     const last = countsInMemory(part.policy) ? this.#node.lastCounts.takeNews(part) : undefined;
     if (last === undefined) return;
 
-    // A slow store still answers during an outage. Such an answer may only raise a count, or each one would hand the
-    // node a new share of what is left.
-    const { key } = part;
-    const healthyUntil = this.#circuits.answeredAt(part) + 1_000 * part.policy.timeoutMs;
+    // A slow store still answers during an outage. Under "share", such an answer may only raise a count, or each one
+    // would hand the node a new share of what is left.
+    const { key, policy } = part;
+    const isLate = last.receivedAt > this.#circuits.answeredAt(part) + 1_000 * policy.timeoutMs;
     const floor =
-      last.receivedAt > healthyUntil
+      isLate && policy.onStoreFailure === "share"
         ? this.#read(last.policy, key).map(({ local, state }) => spansOf(local, state))
         : undefined;
 
-    this.#change(last.policy, key, last.spans, (count, spans) =>
+    // The store counts this node's units from their arrival, so in its answer they are younger by a round trip.
+    const lagMs = isLate ? (this.#circuits.find(part).diagnosis.roundTripMs ?? 0) : 0;
+    const answered = last.spans.map((spans) => shiftSpans(spans, -1_000 * lagMs));
+    this.#change(last.policy, key, answered, (count, spans) =>
       replaceUnits(count.local, count.state, divideCount(count, spans)),
     );
     for (const owed of this.#listOwed(part, { withDoubtful: true })) this.apply(owed);
@@ -134,6 +143,7 @@ export class ContinuedCounts {
   #listOwed(part: Part, { withDoubtful }: { withDoubtful: boolean }): OwedUnits[] {
     return this.#node.backlog
       .entriesOf(part)
+      .filter((entry) => !isCarried(entry))
       .filter((entry) => !isDoubtful(entry) || (withDoubtful && !entry.isWithdrawn))
       .flatMap(({ parts }) => parts)
       .filter(({ policy, key }) => policy.name === part.policy.name && key === part.key);

@@ -3,7 +3,7 @@
 -- A span is a number of `units` with the instant at which they stop counting, `ends`. The client sends a list for each
 -- limit of a key:
 --
---   whether the limit takes a debt | its boundaries, if it keeps periods | span | span ...
+--   whether the limit takes a debt | whether it stops when full | its boundaries, if it keeps periods | span | span ...
 --   span:   units | microseconds until their end | microseconds until the time at which they were served
 
 local CalendarWindow = require('calendar-window/arithmetic')
@@ -37,12 +37,13 @@ function Spans.charge(key, listsByLimit, unitsByLimit)
 
   for index, limit in ipairs(key.limits) do
     local state, list = key.states[index], listsByLimit[index]
-    local takesDebt, boundaries = list[1], list[2]
+    local takesDebt, stopsAtLimit, boundaries = list[1], list[2], list[3]
     limit.algorithm.advance(limit, state)
 
+    local room = stopsAtLimit and limit.capacity - limit.algorithm.consumed(limit, state) or math.huge
     local charged, late = 0, {}
-    for at = 3, #list, 3 do
-      local span = { units = list[at], ends = Call.now + list[at + 1] }
+    for at = 4, #list, 3 do
+      local span = { units = math.min(list[at], room - charged), ends = Call.now + list[at + 1] }
       if span.units > 0 then
         charged = charged + chargeSpan(limit, state, span, takesDebt)
       end
