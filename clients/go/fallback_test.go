@@ -125,7 +125,8 @@ func TestASharedBucketFollowsTheIDOfItsLimit(t *testing.T) {
 	store := bucket.NewStore()
 	fillPrivate(store, 24*time.Hour)
 	isAllowed := func(limits ...limit.Spec) bool {
-		decision, _ := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}.take(store, decisionCall{method: methodCheck})
+		request := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}
+		decision, _ := request.take(store, decisionCall{method: methodCheck})
 		return decision.Allowed
 	}
 	twoPerDay := limit.Spec{ID: "/1d", Limit: 2, WindowMs: 86_400_000}

@@ -59,7 +59,7 @@ func (r *remote) isUrgent(queuedAt time.Time) bool {
 
 // mustDenyBeforeSending reports whether a request that has queued in an outage ends with errOverload at once.
 func (x *exchange) mustDenyBeforeSending(e *endpoint, silentSince time.Time) bool {
-	// Otherwise, the whole backlog of a burst would fail open as soon as the service stalls for one timeout.
+	// Otherwise, the whole queue of a burst would fail open as soon as the service stalls for one timeout.
 	isTimeUp := time.Since(silentSince) >= x.remote.timeout
 	return x.mayHaveCausedOutage(e) || (isTimeUp && x.wasUpDuringBurst(e))
 }

@@ -111,15 +111,15 @@ func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
 	})
 }
 
-// backlogSize is almost four times the calls that may be in flight, so they take several round trips.
-const backlogSize = 249
+// queueSize is almost four times the calls that may be in flight, so they take several round trips.
+const queueSize = 249
 
 func TestAFloodOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, start := newNearlyTimedOutClient(t), time.Now()
 		hotRequest := requestWithNewKey()
 		var flood sync.WaitGroup
-		for range backlogSize {
+		for range queueSize {
 			flood.Go(func() {
 				assert.Equal(t, "Source for the hot key", checkOK(t, client, hotRequest).Source, sourceService)
 			})
@@ -135,7 +135,7 @@ func TestAFloodOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
 	})
 }
 
-func TestANewCallGoesBeforeABacklogOfDistinctKeys(t *testing.T) {
+func TestANewCallGoesBeforeAQueueOfDistinctKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, start := newNearlyTimedOutClient(t), time.Now()
 		check := func() {
@@ -150,7 +150,7 @@ func TestANewCallGoesBeforeABacklogOfDistinctKeys(t *testing.T) {
 			// It gets a slot after the first round trip, and then needs one itself.
 			assert.Equal(t, "end of the new call", time.Since(start), 2*time.Second)
 		})
-		together(backlogSize, func(int) { check() })
+		together(queueSize, func(int) { check() })
 		latecomer.Wait()
 	})
 }
@@ -232,7 +232,7 @@ func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
 	}
 }
 
-func TestTheBacklogOfABurstIsDeniedWhenTheServiceStalls(t *testing.T) {
+func TestTheQueueOfABurstIsDeniedWhenTheServiceStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lastAnswer = 100 * time.Millisecond
 		const failure = lastAnswer + defaultTimeout

@@ -5,7 +5,7 @@
 
 import type { CompiledLimit } from "tidegate/internal";
 import type { CheckResult, Scenario } from "tidegate-simulator";
-import { roundUs } from "../../../packages/simulator/src/checks/gossip-spans.ts";
+import { roundUs } from "../../../packages/simulator/src/checks/gossip-durations.ts";
 import type { RunSetup } from "../../../packages/simulator/src/measure/run-setup.ts";
 import type { CheckedFault } from "../../../packages/simulator/src/scenario/faults.ts";
 import {

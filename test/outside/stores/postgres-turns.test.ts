@@ -22,7 +22,7 @@ async function takeTurn(context: TestContext, busyRow: string, ageMs: number): P
   context.onTestFinished(() => client.end());
 
   const awaited = [`free-${crypto.randomUUID()}`, busyRow];
-  const wait = planWait({ awaited, ageMs, hasBacklog: false }, new Set([busyRow]))!;
+  const wait = planWait({ awaited, ageMs, hasMoreBatches: false }, new Set([busyRow]))!;
   await client.query("BEGIN");
   for (const [sql, ...values] of table.waitFor({ ...wait, waitMs: 60_000 })) {
     await client.query(sql, values);

@@ -3,14 +3,18 @@
 
 import type { Decision } from "tidegate";
 import { createSystemClock } from "tidegate/internal";
-import type { RemoteCall } from "../remote-call.ts";
-import { listIn } from "../request-bodies.ts";
+import { listIn, type RequestsBody } from "../request-bodies.ts";
 
 const MAX_BYTES = 32 * 2 ** 20;
 /** The memory of an answer for each of its requests, without their text. */
 const REQUEST_BYTES = 700;
 /** The text is in the answer's name and in its decision, and a character takes up to two bytes. */
 const CHARACTER_BYTES = 4;
+
+interface Call {
+  readonly method: string;
+  readonly body: RequestsBody;
+}
 
 interface OwnAnswer {
   readonly decision: Decision;
@@ -25,14 +29,14 @@ export class OwnAnswers {
   #bytes = 0;
 
   /** Returns the decision of an earlier call with the same id and requests. */
-  find(call: RemoteCall): Decision | undefined {
+  find(call: Call): Decision | undefined {
     const name = this.#byCall.size > 0 ? nameOf(call) : undefined;
     const answer = name === undefined ? undefined : this.#byCall.get(name);
     return answer && this.#clock.steady() < answer.endsAtUs ? answer.decision : undefined;
   }
 
   /** Call it if the client owes the units of a call. It ignores a call without an id. */
-  add(call: RemoteCall, decision: Decision, ttlMs: number): void {
+  add(call: Call, decision: Decision, ttlMs: number): void {
     const name = nameOf(call);
     if (name === undefined) return;
 
@@ -55,7 +59,7 @@ export class OwnAnswers {
 }
 
 /** Returns undefined for a call without an id. */
-function nameOf({ method, body }: RemoteCall): string | undefined {
+function nameOf({ method, body }: Call): string | undefined {
   const id = "id" in body ? body.id : undefined;
   if (id === undefined) return undefined;
 

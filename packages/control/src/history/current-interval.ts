@@ -6,10 +6,10 @@ import { inSlices } from "../base/slices.ts";
 import type { Timers } from "../base/timers.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import type { PolicyTally } from "../traffic/tally.ts";
-import { type Backlog, minuteOf } from "./backlog.ts";
 import type { RecorderSettings } from "./interval.ts";
 import { type Interval, toStoredTraffic } from "./interval.ts";
 import { SpanTracker } from "./span-tracker.ts";
+import { minuteOf, type UnwrittenIntervals } from "./unwritten-intervals.ts";
 
 interface CurrentIntervalOptions {
   readonly node: string;
@@ -21,14 +21,14 @@ interface CurrentIntervalOptions {
 export class CurrentInterval {
   readonly spans: SpanTracker;
   readonly #options: CurrentIntervalOptions;
-  readonly #backlog: Backlog;
+  readonly #unwritten: UnwrittenIntervals;
   #sinceMs: number;
   #lastRecorded = { sequence: 0, minuteMs: 0 };
 
-  /** @param backlog receives the intervals that have ended. */
-  constructor(backlog: Backlog, options: CurrentIntervalOptions) {
+  /** @param unwritten receives the intervals that have ended. */
+  constructor(unwritten: UnwrittenIntervals, options: CurrentIntervalOptions) {
     this.#options = options;
-    this.#backlog = backlog;
+    this.#unwritten = unwritten;
     this.#sinceMs = this.#now();
     this.spans = new SpanTracker(options.node, () => this.#now());
   }
@@ -39,7 +39,7 @@ export class CurrentInterval {
 
   /**
    * Collects the traffic so far, which takes several turns of the event loop. Returns undefined if the interval has
-   * ended meanwhile, because that traffic is then in the backlog already.
+   * ended meanwhile, because that traffic is then among the unwritten intervals.
    */
   async collectTallies(): Promise<PolicyTally[] | undefined> {
     const { telemetry, timers } = this.#options;
@@ -58,7 +58,7 @@ export class CurrentInterval {
     };
   }
 
-  /** Moves the interval to the backlog, and starts the next one. */
+  /** Adds the interval to the unwritten ones, and starts the next one. */
   end(tallies: readonly PolicyTally[]): void {
     const interval = this.snapshot(tallies);
     this.spans.dropEnded();
@@ -70,7 +70,7 @@ export class CurrentInterval {
     if (isIdle && minuteMs === this.#lastRecorded.minuteMs) return;
 
     this.#lastRecorded = { sequence: interval.sequence, minuteMs };
-    this.#backlog.add(interval, this.#now());
+    this.#unwritten.add(interval, this.#now());
   }
 
   #now(): number {

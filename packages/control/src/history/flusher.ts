@@ -1,12 +1,12 @@
-// Writes a node's backlog, the ten-second intervals that wait in its memory, to the stored history. An interval whose
-// write fails stays in the backlog for the next flush.
+// Writes the ten-second intervals that wait in a node's memory, to the stored history. An interval whose
+// write fails stays for the next flush.
 
 import { messageOf } from "tidegate/internal/platform";
 import type { Logger } from "../base/logger.ts";
 import { type Timers, within } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
-import type { Backlog } from "./backlog.ts";
 import type { StepWriter } from "./step-writer.ts";
+import type { UnwrittenIntervals } from "./unwritten-intervals.ts";
 
 /** Failures in a row before a warning is logged. Fewer may only be write conflicts, or the start of an outage. */
 const FAILURES_BEFORE_WARNING = 3;
@@ -14,7 +14,7 @@ const FAILURES_BEFORE_WARNING = 3;
 const CLOSE_IN_OUTAGE_MS = 200;
 
 interface FlusherOptions {
-  readonly backlog: Backlog;
+  readonly unwritten: UnwrittenIntervals;
   readonly writer: StepWriter;
   /** Whether the node knows that its store is down. */
   readonly isInOutage: () => boolean;
@@ -36,20 +36,20 @@ export class Flusher {
     return this.#failure;
   }
 
-  /** Writes the backlog, or joins the flush in flight. Never rejects. */
+  /** Writes the intervals, or joins the flush in flight. Never rejects. */
   readonly flush = withoutOverlap(async () => {
-    const { backlog, writer } = this.#options;
+    const { unwritten, writer } = this.#options;
     try {
-      await backlog.drain((interval) => writer.write(interval));
+      await unwritten.drain((interval) => writer.write(interval));
       this.#recordSuccess();
     } catch (error) {
       this.#recordFailure(error);
     }
   });
 
-  /** Writes the backlog before the process ends. In an outage, it waits only briefly for a sign of life. */
+  /** Writes the intervals before the process ends. In an outage, it waits only briefly for a sign of life. */
   async flushLast(timeoutMs: number, { wasInOutage }: { wasInOutage: boolean }): Promise<void> {
-    const { backlog, writer, timers, logger } = this.#options;
+    const { unwritten, writer, timers, logger } = this.#options;
     const repliesBefore = writer.replies;
     // The first call may join a flush in flight, which may miss the last interval.
     const flushed = this.flush().then(this.flush);
@@ -62,7 +62,7 @@ export class Flusher {
     }
 
     await within(timeoutMs, timers, flushed);
-    if (backlog.intervals.length > 0) {
+    if (unwritten.intervals.length > 0) {
       const message = "the last requests of this process may be missing from the history";
       logger.warn({ reason: this.#failure }, message);
     }

@@ -7,13 +7,13 @@ import type { Logger } from "../base/logger.ts";
 import type { StepPage } from "../cluster/step-store.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import type { StoreHealth } from "../traffic/store-circuits.ts";
-import { Backlog } from "./backlog.ts";
 import { CurrentInterval } from "./current-interval.ts";
 import { Flusher } from "./flusher.ts";
 import { toStoredKey } from "./interval.ts";
 import { pack } from "./step-codec.ts";
 import { type ReadSteps, readSteps } from "./step-reader.ts";
 import { StepWriter, type StepWriterOptions } from "./step-writer.ts";
+import { UnwrittenIntervals } from "./unwritten-intervals.ts";
 
 const TICK_MS = 1_000;
 const CLOSE_TIMEOUT_MS = 2_000;
@@ -31,7 +31,7 @@ export class Recorder {
   readonly flush: () => Promise<void>;
   readonly #options: RecorderOptions;
   readonly #writer: StepWriter;
-  readonly #backlog: Backlog;
+  readonly #unwritten: UnwrittenIntervals;
   readonly #current: CurrentInterval;
   readonly #flusher: Flusher;
   readonly #stopTicks: () => void;
@@ -41,15 +41,15 @@ export class Recorder {
   constructor(options: RecorderOptions) {
     const { telemetry, timers, logger } = options;
     const writer = new StepWriter(options);
-    const backlog = new Backlog(timers);
-    const current = new CurrentInterval(backlog, options);
+    const unwritten = new UnwrittenIntervals(timers);
+    const current = new CurrentInterval(unwritten, options);
     const isInOutage = () => current.spans.isInOutage;
 
     this.#options = options;
     this.#writer = writer;
-    this.#backlog = backlog;
+    this.#unwritten = unwritten;
     this.#current = current;
-    this.#flusher = new Flusher({ backlog, writer, isInOutage, timers, logger });
+    this.#flusher = new Flusher({ unwritten, writer, isInOutage, timers, logger });
     this.flush = this.#flusher.flush;
 
     this.#stopTicks = timers.every(TICK_MS, () => this.#tick());
@@ -81,8 +81,8 @@ export class Recorder {
    */
   read(page: StepPage, asksStore = true): Promise<ReadSteps> {
     const { store, timers } = this.#options;
-    const unwritten = { backlog: this.#backlog, current: this.#current, writer: this.#writer };
-    return readSteps({ ...unwritten, store, timers }, page, { asksStore });
+    const sources = { unwritten: this.#unwritten, current: this.#current, writer: this.#writer };
+    return readSteps({ ...sources, store, timers }, page, { asksStore });
   }
 
   /** Like read(), for a peer. */

@@ -5,17 +5,17 @@ import { messageOf } from "tidegate/internal/platform";
 import { inSlices } from "../base/slices.ts";
 import type { Timers } from "../base/timers.ts";
 import type { StepPage, StepStore } from "../cluster/step-store.ts";
-import type { Backlog } from "./backlog.ts";
 import type { CurrentInterval } from "./current-interval.ts";
 import type { Interval } from "./interval.ts";
 import { addSteps, nameOf, type Step, startOf } from "./step.ts";
 import { unpack } from "./step-codec.ts";
 import type { StepWriter } from "./step-writer.ts";
+import type { UnwrittenIntervals } from "./unwritten-intervals.ts";
 
 interface StepSources {
   readonly store: StepStore;
   /** The intervals that have ended, and wait to be written. */
-  readonly backlog: Backlog;
+  readonly unwritten: UnwrittenIntervals;
   readonly current: CurrentInterval;
   /** Knows which of this node's intervals a stored step has already. */
   readonly writer: StepWriter;
@@ -57,13 +57,13 @@ export async function readSteps(
 
 /** Returns the waiting intervals and the current one, as far as they belong to the steps of a page. */
 async function findUnwritten(
-  { backlog, current }: StepSources,
+  { unwritten, current }: StepSources,
   { stepMs, starts }: StepPage,
 ): Promise<Interval[]> {
   const isOnPage = ({ sinceMs }: { sinceMs: number }) => starts.includes(startOf(sinceMs, stepMs));
   const tallies = isOnPage(current) ? await current.collectTallies() : undefined;
 
-  const waiting = backlog.intervals.filter(isOnPage);
+  const waiting = unwritten.intervals.filter(isOnPage);
   return tallies === undefined ? waiting : [...waiting, current.snapshot(tallies)];
 }
 

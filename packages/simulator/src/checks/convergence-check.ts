@@ -10,7 +10,7 @@ import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
-import { roundUs, spreadUs, thinningPeriodUs } from "./gossip-spans.ts";
+import { roundUs, spreadUs, thinningPeriodUs } from "./gossip-durations.ts";
 
 /** Each period of thinning leaves about a third of the surplus, so little of it is left after three. */
 const DRAIN_PERIODS = 3;
@@ -26,7 +26,7 @@ const MIN_UNITS = 1_500;
 const MIN_UNITS_OF_NODE = 10;
 
 /** A measured time after a partition, with the totals at its start and end. */
-interface RecoverySpan {
+interface RecoveryPeriod {
   readonly fault: CheckedFault;
   readonly fromUs: number;
   readonly untilUs: number;
@@ -35,35 +35,35 @@ interface RecoverySpan {
 }
 
 export class ConvergenceCheck {
-  readonly #spans: readonly RecoverySpan[];
+  readonly #periods: readonly RecoveryPeriod[];
 
   /** @param readUnits returns the units requested and allowed so far. */
   constructor(setup: RunSetup, time: VirtualTime, readUnits: () => Units) {
-    this.#spans = findRecoverySpans(setup);
-    for (const span of this.#spans) {
-      time.at(setup.startUs + span.fromUs, () => {
-        span.before = readUnits();
+    this.#periods = findRecoveryPeriods(setup);
+    for (const period of this.#periods) {
+      time.at(setup.startUs + period.fromUs, () => {
+        period.before = readUnits();
       });
-      time.at(setup.startUs + span.untilUs, () => {
-        span.after = readUnits();
+      time.at(setup.startUs + period.untilUs, () => {
+        period.after = readUnits();
       });
     }
   }
 
   /** Returns undefined if there was no partition, too little traffic after it, or no guarantee for these limits. */
   verdict(): CheckResult | undefined {
-    const verdicts = this.#spans.flatMap((span) => judgeSpan(span) ?? []);
+    const verdicts = this.#periods.flatMap((period) => judgePeriod(period) ?? []);
     return verdicts.find(({ held }) => !held) ?? verdicts[0];
   }
 }
 
-function judgeSpan({
+function judgePeriod({
   before,
   after,
   fault,
   fromUs,
   untilUs,
-}: RecoverySpan): CheckResult | undefined {
+}: RecoveryPeriod): CheckResult | undefined {
   if (before === undefined || after === undefined) return undefined;
 
   const requested = after.units - before.units;
@@ -80,7 +80,7 @@ function judgeSpan({
 }
 
 /** Returns the times after partitions that have no other faults. */
-function findRecoverySpans(setup: RunSetup): RecoverySpan[] {
+function findRecoveryPeriods(setup: RunSetup): RecoveryPeriod[] {
   const { scenario, configuration } = setup;
   const { gossip, limits, policy } = configuration;
   if (gossip === undefined || policy.takesCredit) return [];
@@ -92,7 +92,7 @@ function findRecoverySpans(setup: RunSetup): RecoverySpan[] {
   });
   if (!isGuaranteed) return [];
 
-  return faults.flatMap((fault): RecoverySpan[] => {
+  return faults.flatMap((fault): RecoveryPeriod[] => {
     if (fault.sides === undefined || fault.untilUs >= durationUs) return [];
     const fromUs = findRecoveryUs(setup, fault.untilUs);
     const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs(setup), MIN_MEASURED_US);

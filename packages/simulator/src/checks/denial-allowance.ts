@@ -13,13 +13,13 @@ import { type CompiledLimit, isBucket, partOfLimit } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
 import { type Attempt, isSameProcess, type Margin, sumUp } from "./attempts.ts";
 import { maxDebt } from "./credit-allowance.ts";
+import { spreadUs, thinningPeriodUs } from "./gossip-durations.ts";
 import {
   createClockSkewMargin,
   createThinningMargin,
   partitionMargin,
   roundingMargin,
 } from "./gossip-margins.ts";
-import { spreadUs, thinningPeriodUs } from "./gossip-spans.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** A cached denial has its wait in whole milliseconds. */

@@ -7,7 +7,7 @@ import { type CompiledLimit, isBucket } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { RunningTotal } from "../world/sums.ts";
 import { type Attempt, isSameProcess, type Margin, sumUp } from "./attempts.ts";
-import { thinningPeriodUs } from "./gossip-spans.ts";
+import { thinningPeriodUs } from "./gossip-durations.ts";
 import { windowOf } from "./usage-counters.ts";
 
 /** A bucket refills in fractions of a unit. A node rounds twice, each time against the request by up to one unit. */
@@ -50,7 +50,7 @@ export function createThinningMargin(
     isSameProcess(other, denial) && !other.allowed ? 1 : 0,
   );
   return ({ atUs }) => {
-    // The span includes both ends, and a denial must not excuse itself.
+    // The interval includes both ends, and a denial must not excuse itself.
     const justBeforeUs = atUs - 1;
     const isThinned = denials.between(atUs - thinningPeriodUs(setup), justBeforeUs) > 0;
     return isThinned ? Number.POSITIVE_INFINITY : 0;

@@ -134,7 +134,7 @@ export function limitMessages<Name extends string>(
 ): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
   const guardOf = createNamedRoutes(defaults, events, (routeOptions: EventOptions) =>
-    createCallGuard(routeOptions, { clientIp, isAnswer, hasBacklog: true }),
+    createCallGuard(routeOptions, { clientIp, isAnswer, isBursty: true }),
   );
 
   return (socket, nextOfIoUse?: (error: Error) => void) => {

@@ -130,7 +130,7 @@ export function limitMessages<Name extends string>(
     clientIp,
     isAnswer: (result) =>
       result === null || typeof result === "string" || ArrayBuffer.isView(result),
-    hasBacklog: true,
+    isBursty: true,
   });
 
   async function deliver(message: WsMessage, exchange: ManualExchange<WsOutcome>) {

@@ -108,7 +108,7 @@ class CallPool:
         return future
 
     def _run_next(self) -> None:
-        # The newest work goes first, so that a user's request does not wait for a backlog. Work that has waited too
+        # The newest work goes first, so that a user's request does not wait for a long queue. Work that has waited too
         # long is the exception: it only needs to be denied.
         with self._lock:
             is_oldest_late = time.monotonic() - self._waiting[0].queued_at >= MAX_QUEUE_SECONDS

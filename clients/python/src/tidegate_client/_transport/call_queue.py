@@ -30,7 +30,7 @@ class _Waiter:
 class CallQueue:
     """A semaphore with a slot for each call in flight.
 
-    The newest waiter goes first, so that a user's request does not wait for a backlog. While the service is failing,
+    The newest waiter goes first, so that a user's request does not wait for a long queue. While the service is failing,
     the oldest goes first, because its timeout ends first.
 
     The queue refers to nothing of its owner, because a reference cycle would keep a dropped client's sockets open.

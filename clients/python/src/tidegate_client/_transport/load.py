@@ -87,7 +87,7 @@ class LoadMonitor:
             return TimeoutStart(monotonic(), is_denied_in_burst=False)
 
         # A call ahead has failed. The wait then counts, so that the queued calls do not time out one after another.
-        # But that must not let the whole backlog of a burst fail open, nor a hot key, which may be the cause.
+        # But that must not let the whole queue of a burst fail open, nor a hot key, which may be the cause.
         is_time_up = monotonic() >= silent_since + batch.timeout
         return TimeoutStart(silent_since, is_denied_in_burst=batch.is_hot or is_time_up)
 

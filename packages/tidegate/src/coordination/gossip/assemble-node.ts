@@ -12,6 +12,7 @@ import type { CountingStore } from "./counts/counting-store.ts";
 import { Credit } from "./counts/credit.ts";
 import { createClusterView, type NodeContext } from "./counts/node-context.ts";
 import { NodeState } from "./counts/node-state.ts";
+import { durationUs, HORIZON, OVER_LIMIT, RETENTION, UNREACHABLE_AFTER } from "./durations.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { Joining } from "./membership/joining.ts";
@@ -23,7 +24,6 @@ import { RemoteUsage } from "./replication/remote-usage.ts";
 import { Replica } from "./replication/replica.ts";
 import { Retirement } from "./replication/retirement.ts";
 import { Resets } from "./resets/resets.ts";
-import { HORIZON, OVER_LIMIT, RETENTION, spanUs, UNREACHABLE_AFTER } from "./spans.ts";
 import { KeyStates } from "./state-transfer/key-states.ts";
 import { PageServer } from "./state-transfer/page-server.ts";
 import { SavedGossip } from "./state-transfer/saved-gossip.ts";
@@ -163,9 +163,9 @@ function createContext(options: GossipingOptions, policyOf: NodeContext["policyO
     wall: () => clock.now(),
     steady: () => clock.steady(),
     intervalUs: 1_000 * gossip.intervalMs,
-    horizonUs: spanUs(HORIZON, gossip.intervalMs),
-    overLimitUs: spanUs(OVER_LIMIT, gossip.intervalMs),
-    retentionUs: spanUs(RETENTION, gossip.regionIntervalMs),
+    horizonUs: durationUs(HORIZON, gossip.intervalMs),
+    overLimitUs: durationUs(OVER_LIMIT, gossip.intervalMs),
+    retentionUs: durationUs(RETENTION, gossip.regionIntervalMs),
   };
 }
 
@@ -177,8 +177,8 @@ function createPeers(options: GossipingOptions, context: NodeContext, replica: R
       cluster: context.cluster,
       members: () => gossip.transport.members(),
       changed: (change) => telemetry?.peerChanged?.(change),
-      unreachableAfterUs: spanUs(UNREACHABLE_AFTER, gossip.intervalMs),
-      farUnreachableAfterUs: spanUs(UNREACHABLE_AFTER, gossip.regionIntervalMs),
+      unreachableAfterUs: durationUs(UNREACHABLE_AFTER, gossip.intervalMs),
+      farUnreachableAfterUs: durationUs(UNREACHABLE_AFTER, gossip.regionIntervalMs),
     },
     context.steady(),
   );

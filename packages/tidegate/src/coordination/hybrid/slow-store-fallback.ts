@@ -58,8 +58,8 @@ export class SlowStoreFallback {
    * Adds an allowed cost to the *debt* of its key: the units that the node has allowed on credit, and later charges
    * with a single call. Returns false if it cannot.
    *
-   * A store that works off a backlog is also late in counting the nodes. Without that number, the nodes give no credit,
-   * and the fallback decides every request. A charge for each of these would keep the backlog from ending. So they
+   * A store with a long queue is also late in counting the nodes. Without that number, the nodes give no credit,
+   * and the fallback decides every request. A charge for each of these would keep that queue long. So they
    * become debts, as far as they fit into the credit.
    */
   #tryAddDebt(part: Part): boolean {
@@ -68,8 +68,8 @@ export class SlowStoreFallback {
     if (!this.#local.hasCreditOrWarn(part.policy)) return false;
 
     store.nodes.wake();
-    const isBacklogLikely = !store.nodes.isCertain(part.policy, now);
-    if (!isBacklogLikely) return false;
+    const isQueueLikely = !store.nodes.isCertain(part.policy, now);
+    if (!isQueueLikely) return false;
 
     const account = accounts.openUpToDate(part, now);
     if (!account?.hasRoom(part.cost, now)) return false;

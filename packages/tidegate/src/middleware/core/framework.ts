@@ -13,7 +13,7 @@ export interface Framework<Request, Response> {
    * Whether the requests are messages of a socket, which arrive in bursts. If the store is busy, they may wait for it
    * longer than HTTP requests, and they are still handled if the socket closes in the meantime.
    */
-  readonly hasBacklog?: boolean;
+  readonly isBursty?: boolean;
 
   /** Returns the default key, which is derived from the client's IP address. */
   clientIp(request: Request): string;

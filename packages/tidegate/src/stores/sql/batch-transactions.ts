@@ -79,7 +79,7 @@ export class BatchTransactions {
       toLock: [...written, ...markRows],
       awaited: written.filter((name) => this.#contention.isAwaited(name)),
       ageMs: this.#contention.ageMs(calls[0]!.since, startedAt),
-      hasBacklog: isFull,
+      hasMoreBatches: isFull,
       // A mark must survive a crash, or its loss would cause a warning although all quotas are intact.
       isDurable: hasDurableCall || isMarkDue,
       isOver: false,

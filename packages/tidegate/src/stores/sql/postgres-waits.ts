@@ -32,13 +32,13 @@ export interface RowWait {
  * @param lastSkipped the rows that were last found locked. A call on several keys may also await free ones.
  */
 export function planWait(
-  { awaited, ageMs, hasBacklog }: Pick<RowTransaction, "awaited" | "ageMs" | "hasBacklog">,
+  { awaited, ageMs, hasMoreBatches }: Pick<RowTransaction, "awaited" | "ageMs" | "hasMoreBatches">,
   lastSkipped: ReadonlySet<string>,
 ): RowWait | undefined {
   const busyRow = awaited.find((name) => lastSkipped.has(name)) ?? awaited[0];
   if (busyRow === undefined) return undefined;
 
-  const wantedMs = hasBacklog ? 0 : Math.round(WAIT_SHARE_OF_AGE * ageMs);
+  const wantedMs = hasMoreBatches ? 0 : Math.round(WAIT_SHARE_OF_AGE * ageMs);
   return {
     rows: awaited,
     busyRow,

@@ -30,7 +30,7 @@ export interface RowTransaction {
   /** How long this node has waited for its turn. */
   readonly ageMs: number;
   /** Whether further batches wait behind this one. Any wait for a lock is then as short as possible. */
-  readonly hasBacklog: boolean;
+  readonly hasMoreBatches: boolean;
   /** If false, the commit need not wait for the disk or a standby. */
   readonly isDurable: boolean;
   /** Runs the calls on the rows. Call it again only after a rollback. */

@@ -10,7 +10,6 @@ import type { Awaitable } from "../../../ports/awaitable.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import { MAX_QUEUE_MS } from "../../../ports/timer.ts";
-import { BacklogBudget, type BudgetOptions } from "./backlog-budget.ts";
 import type { Load } from "./cohort-context.ts";
 import {
   type AnyCall,
@@ -20,6 +19,7 @@ import {
   type CallState,
   PendingCall,
 } from "./pending-call.ts";
+import { type BudgetOptions, QueueBudget } from "./queue-budget.ts";
 import { SendWindow, type SendWindowOptions } from "./send-window.ts";
 import type { Timeout } from "./timeout.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
@@ -64,7 +64,7 @@ export class CallQueue implements Load, CallSender {
   /** Bounds the weight of the calls in flight. */
   readonly #window: SendWindow;
   /** Bounds the waiting calls. */
-  readonly #backlogBudget: BacklogBudget;
+  readonly #budget: QueueBudget;
   readonly #waiting = new WaitingCalls<AnyCall>();
   /** Calls of a large batch whose turn came while their circuit breaker was open. They wait for resume(). */
   readonly #paused = new Set<AnyCall>();
@@ -78,7 +78,7 @@ export class CallQueue implements Load, CallSender {
     this.#options = options;
     this.#window = new SendWindow(options);
     this.maxQueueMs = options.maxQueueMs ?? MAX_QUEUE_MS;
-    this.#backlogBudget = new BacklogBudget(this.maxQueueMs, options);
+    this.#budget = new QueueBudget(this.maxQueueMs, options);
   }
 
   /**
@@ -149,7 +149,7 @@ export class CallQueue implements Load, CallSender {
       this.#paused.delete(call);
     }
 
-    this.#backlogBudget.release(call);
+    this.#budget.release(call);
     this.#planRefill();
   }
 
@@ -169,7 +169,7 @@ export class CallQueue implements Load, CallSender {
     this.#window.recordAnswer();
     this.#answeredUpTo = call.sentAt;
 
-    const isBusy = this.#backlogBudget.hasBacklog || this.#window.keepsStoreBusy(call.sentBefore);
+    const isBusy = this.#budget.hasQueuedCalls || this.#window.keepsStoreBusy(call.sentBefore);
     if (isBusy) this.#busyAnswers += 1;
   }
 
@@ -179,13 +179,13 @@ export class CallQueue implements Load, CallSender {
     const kind = kindOf(call);
     const name = `${purpose}:${kind.nameOf(call.request)}`;
     this.#waiting.add(call, name, purpose === "urgent");
-    this.#backlogBudget.count(call, name, kind.bytes);
+    this.#budget.count(call, name, kind.bytes);
     this.#shedExcess();
   }
 
   /** A call that gives up reports back through ended(), which frees its share of the budget. */
   #shedExcess(): void {
-    while (this.#waiting.size > 0 && this.#backlogBudget.isExceeded(this.#waiting.size)) {
+    while (this.#waiting.size > 0 && this.#budget.isExceeded(this.#waiting.size)) {
       this.#waiting.takeVictim().giveUp(OVERLOADED);
     }
   }

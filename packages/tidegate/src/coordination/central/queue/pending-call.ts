@@ -67,7 +67,7 @@ export class PendingCall<Request, Answer> {
   // Three parts of the queue keep their data here, which saves an object for each waiting call.
   /** Its place in line while it waits. Only WaitingCalls uses it. */
   position: Position<AnyCall> | undefined;
-  /** The memory that is counted for it. Only BacklogBudget uses it. */
+  /** The memory that is counted for it. Only QueueBudget uses it. */
   heapBytes = 0;
   /** The weight of the calls that were sent before it, for SendWindow. */
   sentBefore = 0;

@@ -10,7 +10,7 @@ import type { Policy } from "../../../policy/policy.ts";
 export interface Availability {
   /** The units that the tightest limit has left; below 0 if it is in debt. */
   remaining: number;
-  /** The units that `remaining` regains within the measured span. */
+  /** The units that `remaining` regains within the measured time. */
   refill: number;
   /** When the first window of a limit ends; Infinity if there are only buckets. */
   windowsEndAt: number;
@@ -23,18 +23,18 @@ export function createAvailability(): Availability {
 /**
  * Advances the limits of a key to `keyState.now`, and measures them. This runs for each check, so for speed it writes
  * the result to `into`, which the caller reuses.
- * @param spanUs the time over which to measure the refill, usually one round of gossip.
+ * @param durationUs the time over which to measure the refill, usually one round of gossip.
  * @param onlyIndex measures just this limit.
  */
 export function measureAvailability(
   limits: readonly CompiledLimit[],
   keyState: State,
-  spanUs: number,
+  durationUs: number,
   into: Availability,
   onlyIndex?: number,
 ): void {
   let remainingNow = Number.POSITIVE_INFINITY;
-  let remainingAfterSpan = Number.POSITIVE_INFINITY;
+  let remainingLater = Number.POSITIVE_INFINITY;
   let windowsEndAt = Number.POSITIVE_INFINITY;
 
   for (let index = 0; index < limits.length; index += 1) {
@@ -47,23 +47,23 @@ export function measureAvailability(
     const minRemaining = isWindow(limit) ? -limit.limit : Number.NEGATIVE_INFINITY;
     const remaining = Math.max(limit.limit - consumed(limit, state), minRemaining);
     remainingNow = Math.min(remainingNow, remaining);
-    remainingAfterSpan = Math.min(remainingAfterSpan, remaining + refillOf(limit, state, spanUs));
+    remainingLater = Math.min(remainingLater, remaining + refillOf(limit, state, durationUs));
     windowsEndAt = Math.min(windowsEndAt, windowEnd(limit, state));
   }
 
   into.remaining = remainingNow;
-  into.refill = remainingAfterSpan - remainingNow;
+  into.refill = remainingLater - remainingNow;
   into.windowsEndAt = windowsEndAt;
 }
 
-/** Returns the units that a limit regains within a span in which no window ends. */
-function refillOf(limit: CompiledLimit, state: State, spanUs: number): number {
+/** Returns the units that a limit regains within a time in which no window ends. */
+function refillOf(limit: CompiledLimit, state: State, durationUs: number): number {
   if (limit.algorithm === "token-bucket") {
-    return (spanUs * limit.units) / limit.periodUs;
+    return (durationUs * limit.units) / limit.periodUs;
   }
   if (limit.algorithm === "sliding-window") {
     // The previous window counts for less and less while the current one goes on.
-    return (spanUs * previousCountOf(state)) / limit.windowUs;
+    return (durationUs * previousCountOf(state)) / limit.windowUs;
   }
   return 0;
 }

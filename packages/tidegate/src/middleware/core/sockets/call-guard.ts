@@ -58,7 +58,7 @@ export type CallGuard<Request, Answer, Result extends RequestOutcome> = (
 ) => Promise<Verdict<Answer>>;
 
 /** The differences between ws, Socket.IO and gRPC. */
-interface Protocol<Request> extends Pick<Framework<Request, never>, "clientIp" | "hasBacklog"> {
+interface Protocol<Request> extends Pick<Framework<Request, never>, "clientIp" | "isBursty"> {
   /**
    * Whether a result of `onDenied` can be sent. An arrow function may return any value by accident, such as the socket
    * from `socket.disconnect()`. If this throws, the error goes to `onError`.
@@ -70,12 +70,12 @@ interface Protocol<Request> extends Pick<Framework<Request, never>, "clientIp" |
 
 export function createCallGuard<Request extends object, Answer, Result extends RequestOutcome>(
   options: CallGuardOptions<Request, Answer, Result>,
-  { clientIp, isAnswer, extraOptions = [], hasBacklog = false }: Protocol<Request>,
+  { clientIp, isAnswer, extraOptions = [], isBursty = false }: Protocol<Request>,
 ): CallGuard<Request, Answer, Result> {
   // These servers have no response object, so the exchange takes its place.
   const framework: Framework<Request, ManualExchange<Result>> = {
     extraOptions: ["trustProxy", "onError", ...extraOptions],
-    hasBacklog,
+    isBursty,
     clientIp,
     exchange: (_request, exchange) => exchange,
   };

@@ -1,4 +1,4 @@
-// Bounds the backlog of one server's queue: the calls that had to wait, and are not over yet. There are two bounds. The
+// Bounds one server's queue: the calls that had to wait, and are not over yet. There are two bounds. The
 // calls must fit into the heap, and no more may wait than can get a turn before their deadline.
 
 import { defaultMaxBytes } from "../../../runtime/system.ts";
@@ -25,7 +25,7 @@ interface BudgetedCall {
   heapBytes: number;
 }
 
-export class BacklogBudget {
+export class QueueBudget {
   readonly #maxQueueMs: number;
   readonly #options: BudgetOptions;
   #usedBytes = 0;
@@ -38,7 +38,7 @@ export class BacklogBudget {
     this.#options = options;
   }
 
-  get hasBacklog(): boolean {
+  get hasQueuedCalls(): boolean {
     return this.#usedBytes > 0;
   }
 
@@ -72,7 +72,7 @@ export class BacklogBudget {
   }
 
   get #maxBytes(): number {
-    // A backlog is freed within seconds, so it may take more memory than the counts of a memory store.
+    // A queue is freed within seconds, so it may take more memory than the counts of a memory store.
     this.#bytesForAllQueues ??= 2 * defaultMaxBytes();
     return this.#bytesForAllQueues / (this.#options.queues?.() ?? 1);
   }

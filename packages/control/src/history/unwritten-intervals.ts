@@ -1,4 +1,4 @@
-// The intervals that a node has recorded but not yet written to the history, oldest first. The backlog grows while the
+// The intervals that a node has recorded but not yet written to the history, oldest first. The list grows while the
 // store is down. To bound its memory, intervals are compressed, old ones are merged, and after a day they are dropped.
 
 import type { Timers } from "../base/timers.ts";
@@ -10,7 +10,7 @@ const MINUTES_PER_DAY = 1_440;
 /** Enough for one day: one for each minute, and the recent intervals that are not merged yet. */
 const MAX_INTERVALS = MINUTES_PER_DAY + FINE_TIER.keepMs / FINE_TIER.stepMs;
 
-export class Backlog {
+export class UnwrittenIntervals {
   readonly #timers: Timers;
   #intervals: Interval[] = [];
   /** The store may already have this interval, so it must not be merged with another. */
@@ -37,7 +37,7 @@ export class Backlog {
     for (let oldest = this.#intervals[0]; oldest !== undefined; oldest = this.#intervals[0]) {
       this.#sent = oldest;
       await write(oldest);
-      // A full backlog may have dropped it during the write.
+      // A full list may have dropped it during the write.
       if (this.#intervals[0] === oldest) this.#intervals.shift();
     }
   }
