@@ -5,7 +5,7 @@ import { LOST, type Sequel } from "../remote-call.ts";
 import { amountsOf, negate } from "./amounts.ts";
 import type { OwedUnits } from "./backlog.ts";
 
-interface CheckResults {
+export interface CheckResults {
   readonly ofFallback: Decision;
   readonly ofService: Sequel<Decision>;
   /** When the check was made. A sliding limit finds the units of a refund by this time. */
