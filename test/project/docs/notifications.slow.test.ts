@@ -3,7 +3,7 @@
 // may be lost or sent twice, even if Redis stalls or the provider fails.
 
 import assert from "node:assert/strict";
-import { createLimiter, type Limiter, type LimiterOptions } from "tidegate";
+import { createLimiter, type Limiter, type LimiterOptions, slidingLog } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
@@ -97,6 +97,21 @@ test("a failed digest is sent again, and a message that arrives meanwhile is kep
   for (let round = 0; round < 4; round += 1) await node.sendDigests();
 
   assert.deepEqual(sent, ["digest of a", "digest of a", "digest of b"]);
+});
+
+test("a burst goes into the digest, even if the cap would soon have room", async (t) => {
+  const sent: string[] = [];
+  const postponed = new Map();
+  const { notify } = startNode(t, {
+    redisStore: () => undefined,
+    slidingLog: () => slidingLog({ limit: 1, window: "30s" }),
+    postponed,
+    send: async (_to: string, text: string) => sent.push(text),
+  });
+
+  await Promise.all(TEXTS.map((text) => notify("ada", text)));
+
+  assert.deepEqual([sent, postponed.get("ada")], [["a"], TEXTS.slice(1)]);
 });
 
 test("a message that waits for the provider does not count yet", async (t) => {
