@@ -81,7 +81,7 @@ const PYTHON_PACKAGES = [
   "redis==8.2.1",
   "gguf==0.19.0",
   PYTHON_HOSTS,
-  "slowapi==0.1.10 djangorestframework==3.18.4 django==6.1.4",
+  "slowapi==0.1.10 djangorestframework==3.18.4 django-ninja==1.8.0 django==6.1.4",
   PYTHON_LINTERS,
 ];
 

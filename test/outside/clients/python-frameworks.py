@@ -19,6 +19,7 @@ from django.conf import settings
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse
 from django.test import AsyncRequestFactory
+from django.test import Client as Browser
 from django.urls import path
 from django.views.decorators.cache import cache_page
 from flask import Flask, send_file
@@ -36,12 +37,36 @@ settings.configure(
 django_app = get_wsgi_application()
 
 # These modules read the settings when they are imported.
+from ninja import NinjaAPI
 from rest_framework.decorators import api_view
 from rest_framework.response import Response
 
 client = Client(os.environ["URL"], timeout=20)
 one_at_a_time = rate_limit(client, policy="jobs", key=lambda request: request.path)
+by_path = rate_limit(client, policy="api", key=lambda request: request.path)
+ninja = NinjaAPI()
+
+
+@ninja.get("/list", response=list[int])
+@by_path
+def numbers(request, first: int):
+    return [first, 2]
+
+
+@ninja.get("/dict")
+@by_path
+async def mapping(request):
+    return {"tide": 1}
+
+
+@ninja.get("/job", response={202: str})
+@one_at_a_time
+def job(request):
+    return 202, "tide"
+
+
 urlpatterns = [
+    path("ninja/", ninja.urls),
     path("page", rate_limit(client, policy="api", key=lambda _: 42)(lambda _: HttpResponse("tide"))),
     path("cached", cache_page(60)(one_at_a_time(lambda _: HttpResponse("tide")))),
     path("unchanged", api_view()(one_at_a_time(lambda _: Response("tide")))),
@@ -68,6 +93,26 @@ class Frameworks(unittest.TestCase):
 
             self.assertEqual(status, expected)
             self.assertTrue(client.peek("jobs", route), "the permit is free again")
+
+    def test_django_ninja_sends_the_body_of_the_route_with_the_headers(self):
+        for route, expected in ("/ninja/list?first=1", [1, 2]), ("/ninja/dict", {"tide": 1}):
+            responses = [Browser().get(route) for _ in range(4)]
+
+            self.assertEqual([response.status_code for response in responses], [200, 200, 200, 429])
+            self.assertEqual(responses[0].json(), expected)
+            self.assertIn(";r=2;", responses[0]["RateLimit"])
+
+    def test_django_ninja_holds_the_permit_until_the_response_is_closed(self):
+        status, body = start_request(django_app, "/ninja/job")
+        self.assertEqual(status, 202)
+        self.assertFalse(client.peek("jobs", "/ninja/job"))
+
+        body.close()
+        self.assertTrue(client.peek("jobs", "/ninja/job"))
+
+    def test_a_limit_above_a_route_of_django_ninja_is_rejected(self):
+        with self.assertRaisesRegex(TypeError, "below that of Django Ninja's route"):
+            by_path(numbers)
 
     def test_django_holds_the_permit_while_a_sync_view_outlasts_a_disconnect(self):
         has_begun, may_end = threading.Event(), threading.Event()

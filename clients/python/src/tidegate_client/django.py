@@ -3,16 +3,17 @@
 import asyncio
 import time
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from typing import Any, Unpack, cast
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseBase
 
 from ._client import Client
 from ._middleware.allowed_request import AllowedRequest
 from ._middleware.denial import build_denial
-from ._middleware.django_response import settle_after_response
+from ._middleware.django_ninja import prepare_for_ninja, wait_for_response
+from ._middleware.django_response import settle_after_response, settle_on_close
 from ._middleware.guard import Environ, Guard, validate_client
 from ._middleware.options import Options, find_async_options
 from ._middleware.origin import Origin
@@ -29,13 +30,15 @@ def rate_limit[View: Callable[..., Any]](
     """Return a decorator for sync and async views, which MIDDLEWARE may name too. It sets `request.rate_limit`.
 
     Django REST framework checks tokens after all middleware. To count its users, put the decorator below @api_view.
+    In Django Ninja, put it below the decorator of the route.
     """
     validate_client(client, Client)
     guard: Guard[HttpRequest] = Guard(client, **_without_async(options))
 
     def decorate(view: View) -> View:
         limited = _limit_async(view, guard) if iscoroutinefunction(view) else _limit_sync(view, guard)
-        return cast(View, wraps(view)(limited))
+        prepare_for_ninja(wraps(view)(limited))
+        return cast(View, limited)
 
     # Django reads these attributes of a middleware.
     vars(decorate).update(sync_capable=True, async_capable=True)
@@ -131,8 +134,13 @@ def _denial_response(request: HttpRequest, decision: Decision) -> HttpResponse:
     return HttpResponse(denial.body, status=denial.status, headers=denial.headers)
 
 
-def _finish_response(allowed: AllowedRequest, request: HttpRequest, response: HttpResponse) -> HttpResponse:
+def _finish_response(allowed: AllowedRequest, request: HttpRequest, response: Any) -> Any:
     """Add the rate-limit headers, and leave the settlement to the end of the response."""
+    if not isinstance(response, HttpResponseBase):
+        settle_on_close(allowed, _unwrap(request))
+        wait_for_response(request, partial(_finish_response, allowed, request))
+        return response
+
     for name, value in headers_to_add(allowed.decision, response.items()).items():
         response[name] = f"{response[name]}, {value}" if name in response else value
     settle_after_response(allowed, _unwrap(request), response)

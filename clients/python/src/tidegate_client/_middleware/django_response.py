@@ -17,13 +17,17 @@ def settle_after_response(allowed: AllowedRequest, request: HttpRequest, respons
     if not allowed.needs_settlement:
         return
 
-    _settle_on_close(allowed, request)
+    settle_on_close(allowed, request)
     allowed.settle_when_collected(response)
     if getattr(response, "is_async", False):
         response.streaming_content = _settle_after_stream(allowed, response.streaming_content)
 
 
-def _settle_on_close(allowed: AllowedRequest, request: HttpRequest) -> None:
+def settle_on_close(allowed: AllowedRequest, request: HttpRequest) -> None:
+    """Settle when Django closes the request."""
+    if not allowed.needs_settlement:
+        return
+
     # The view's response may be replaced, or pickled by a cache. So hook into the request, which Django closes with
     # the response that it finally sends. The stack runs in reverse, and settles even if closing fails.
     closers = ExitStack()
