@@ -23,8 +23,8 @@ const (
 	warnPrivatePeer = "A private address was denied as a caller, and has named no visitor. If it is a proxy, all its " +
 		"visitors share one limit until it sends X-Forwarded-For. " + inNginx + " " + ownRequests
 	warnPrivateVisitor = "A private address was denied as a caller. If your proxy sees that address in place of its " +
-		"visitors, they share one limit. In Kubernetes, give the ingress's Service externalTrafficPolicy: Local; " +
-		"behind a TCP balancer, use the PROXY protocol. " + ownRequests
+		"visitors, they share one limit. Make each proxy send X-Forwarded-For. " + inNginx + " In Kubernetes, give the " +
+		"ingress's Service externalTrafficPolicy: Local; behind a TCP balancer, use the PROXY protocol. " + ownRequests
 	ownRequests = "If it is your own server, as when a page fetches its own API, pass the visitor's X-Forwarded-For on."
 	inNginx     = "In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
 )

@@ -171,7 +171,7 @@ async function visitBehind(proxy: (typeof PROXIES)[number], context: TestContext
   // First a developer's browser, past the proxy, and then a visitor.
   for (const url of [`http://localhost:${back}/`, `https://shop.example:${port}/`]) {
     await page.goto(url);
-    await page.evaluate(() => fetch("/cart", { method: "POST" }));
+    await page.evaluate(() => fetch("/signup", { method: "POST" }));
   }
 
   const forge = (index: number) => {
@@ -186,7 +186,9 @@ async function visitBehind(proxy: (typeof PROXIES)[number], context: TestContext
   const forged = await countAllowed(20, forge);
   const newcomers = await countAllowed(10, (index) => send(port, "/signup", index + 2, FROM_PAGE));
 
-  assert.deepEqual({ forged, newcomers }, { forged: 5, newcomers: "isSilent" in proxy ? 0 : 10 });
+  // Behind a silent proxy, the two browsers have used two of the five requests of the only key.
+  const expected = "isSilent" in proxy ? { forged: 3, newcomers: 0 } : { forged: 5, newcomers: 10 };
+  assert.deepEqual({ forged, newcomers }, expected);
   const messages = () => application.log.match(/proxy_set_header X-Forwarded-For/g)?.length ?? 0;
   await eventually(() => assert.equal(messages(), "isSilent" in proxy ? 1 : 0));
 }

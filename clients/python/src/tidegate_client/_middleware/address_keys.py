@@ -22,8 +22,8 @@ PROXY_DENIED: dict[Doubt, str] = {
     "direct": "The private address {key} was denied as a caller, and has named no visitor. If it is a proxy, all its "
     f"visitors share one limit until it sends X-Forwarded-For. {IN_NGINX} {OWN_REQUESTS}",
     "relayed": "The private address {key} was denied as a caller. If your proxy sees that address in place of its "
-    "visitors, they share one limit. In Kubernetes, give the ingress's Service externalTrafficPolicy: Local; "
-    f"behind a TCP balancer, use the PROXY protocol. {OWN_REQUESTS}",
+    f"visitors, they share one limit. Make each proxy send X-Forwarded-For. {IN_NGINX} In Kubernetes, give the "
+    f"ingress's Service externalTrafficPolicy: Local; behind a TCP balancer, use the PROXY protocol. {OWN_REQUESTS}",
     "unknown": "{key} was denied as a caller, but has forwarded the request for another address. If it is your CDN or "
     "load balancer, its visitors share one limit until you name your proxies, as in trust_proxy={depth}. Otherwise the "
     "other address is forged and was ignored.",
