@@ -13,6 +13,8 @@ export interface EntryPoints {
 
 /** The condition by which the repository runs without a build. */
 const SOURCE = "@tidegate/source";
+/** The condition of Next.js's Edge runtime. It is written by hand, and names the built file of another export. */
+const EDGE = "edge-light";
 
 export function sourceOf(target: ExportTarget): string {
   return typeof target === "string" ? target : (target[SOURCE] ?? "");
@@ -26,7 +28,8 @@ export function completeEntryPoints(manifest: EntryPoints): object {
 
   for (const [subpath, target] of Object.entries(manifest.exports ?? {})) {
     const name = /^\.\/src\/(.*)\.ts$/.exec(sourceOf(target))?.[1];
-    exports[subpath] = name === undefined ? target : conditionsOf(name, hasCommonJs);
+    const edge = typeof target === "string" ? undefined : target[EDGE];
+    exports[subpath] = name === undefined ? target : conditionsOf(name, hasCommonJs, edge);
 
     // TypeScript's old module resolution ignores `exports`, and finds the types of a subpath in `typesVersions`.
     if (name !== undefined && hasCommonJs && subpath !== ".") {
@@ -39,12 +42,12 @@ export function completeEntryPoints(manifest: EntryPoints): object {
 }
 
 /** Their order matters, because the first condition that matches is used. */
-function conditionsOf(name: string, hasCommonJs: boolean): ExportTarget {
+function conditionsOf(name: string, hasCommonJs: boolean, edge: string | undefined): ExportTarget {
   const esm = `./dist/${name}.js`;
 
   // Node and bundlers take the ES module also for require(), so that an application has one copy of the package.
   const built = hasCommonJs
     ? { "module-sync": esm, module: esm, require: `./dist/cjs/${name}.js` }
     : { types: `./dist/${name}.d.ts` };
-  return { [SOURCE]: `./src/${name}.ts`, ...built, default: esm };
+  return { [SOURCE]: `./src/${name}.ts`, ...(edge && { [EDGE]: edge }), ...built, default: esm };
 }

@@ -1,10 +1,10 @@
-// A plugin for the library's build. The Redis store imports Node's modules for TLS, sockets and hashes, but an
+// A plugin for the library's build. The Redis store imports Node's modules for TLS and sockets, but an
 // application with its own client may never use them. Loading them took a third of a cold start with Upstash. So the
 // store gets stand-ins, which load their module at the first call.
 
 /** The functions and classes that the store imports. If it imports another name, the build fails. */
 const LAZY_EXPORTS = {
-  "node:crypto": { functions: ["createHash"], classes: ["X509Certificate"] },
+  "node:crypto": { functions: [], classes: ["X509Certificate"] },
   "node:net": { functions: ["connect", "isIP"], classes: [] },
   "node:tls": { functions: ["checkServerIdentity", "connect", "createSecureContext"], classes: [] },
 };

@@ -189,7 +189,7 @@ describe("in plain Node", () => {
   test("a cold start loads few files, and none of Node's costly modules", async () => {
     const { stdout } = await runNode(["cold-start.mjs"]);
 
-    assert.deepEqual(JSON.parse(stdout), { filesInMemory: 2, filesWithRedis: 6, builtins: [] });
+    assert.deepEqual(JSON.parse(stdout), { filesInMemory: 2, filesWithRedis: 7, builtins: [] });
   });
 
   test("an error names the function and the line that threw it", async () => {

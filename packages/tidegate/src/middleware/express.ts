@@ -5,6 +5,7 @@ import type { Decision } from "../decisions/decision.ts";
 import { Guard } from "./core/guard.ts";
 import { followResult } from "./core/guard-result.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
+import { withPeerAdvice } from "./core/options/peer-options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import {
   type OwnLimiter,
@@ -14,6 +15,7 @@ import {
 } from "./core/options/short-form.ts";
 import { denialAnswer } from "./core/response/denial-page.ts";
 import { EXPRESS } from "./express-framework.ts";
+import { EXPRESS_RATE_LIMIT } from "./express-peer.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { OwnLimiter, RequestLimit, ShortForm } from "./core/options/short-form.ts";
@@ -60,7 +62,7 @@ export interface RateLimitOptions<Name extends string = string>
  * app.use(rateLimit({ limiter, policy: "api" }));
  */
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): RequestHandler {
-  const guard = new Guard(EXPRESS, options);
+  const guard = withPeerAdvice(EXPRESS_RATE_LIMIT, options, () => new Guard(EXPRESS, options));
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
 
   return function rateLimited(req, res, next) {
@@ -86,9 +88,11 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * app.use(limitRequests({ limit: 100, window: "1m" }));
  */
 export function limitRequests(
-  options: ShortForm<RateLimitOptions>,
+  options: ShortForm<RateLimitOptions, Response>,
 ): RequestHandler & OwnLimiter<Request> {
-  const longForm = toLongForm(options, EXPRESS.extraOptions);
+  const longForm = withPeerAdvice(EXPRESS_RATE_LIMIT, options, () =>
+    toLongForm(options, EXPRESS.extraOptions, (req: Request) => req.res),
+  );
   return withOwnLimiter(rateLimit(longForm), longForm);
 }
 

@@ -4,15 +4,19 @@ import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastif
 import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
+import { memoize } from "../platform/memoize.ts";
 import { hasField } from "../platform/untyped.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import { Guard } from "./core/guard.ts";
 import { followResult } from "./core/guard-result.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
+import { withPeerAdvice } from "./core/options/peer-options.ts";
+import { valueFor } from "./core/options/per-policy.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/options/route-options.ts";
 import {
   type OwnLimiter,
+  type RequestLimit,
   type ShortForm,
   toLongForm,
   withOwnLimiter,
@@ -20,6 +24,8 @@ import {
 import { denialAnswer } from "./core/response/denial-page.ts";
 import { FASTIFY, withWatchedPromise } from "./fastify-framework.ts";
 import { addAfterRouteHooks, createConfigReader, type Hook } from "./fastify-hooks.ts";
+import { FASTIFY_RATE_LIMIT, rejectPeerConfig, withRouteAdvice } from "./fastify-peer.ts";
+import { createRouteLimits, type Route } from "./fastify-route-limits.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
@@ -31,8 +37,13 @@ declare module "fastify" {
     rateLimit?: Decision;
   }
   interface FastifyContextConfig {
-    /** Options that replace those of the `rateLimit` plugin for this route. False exempts the route. */
-    tidegate?: RouteOverride<RateLimitOptions>;
+    /**
+     * Options that replace those of the plugin for this route. False exempts the route. Under `limitRequests()`, a
+     * `limit` or a `window` gives it a count of its own.
+     */
+    tidegate?: RouteOverride<
+      RateLimitOptions & Pick<RequestLimit<FastifyRequest, string>, "limit" | "window">
+    >;
   }
 }
 
@@ -74,25 +85,44 @@ export interface PluginOptions<Name extends string = string>
  */
 export function rateLimit<Name extends string>(
   options: PluginOptions<Name>,
+  ...misplaced: []
 ): FastifyPluginCallback {
-  rejectInstance("rateLimit", options);
+  return withPeerAdvice(FASTIFY_RATE_LIMIT, misplaced.at(0) ?? options, () => {
+    rejectInstance("rateLimit", options);
+    return createPlugin(options, ({ tidegate }) => tidegate);
+  });
+}
+
+/** @param overrideOf returns the options of a route that has `config.tidegate`. */
+function createPlugin<Name extends string>(
+  options: PluginOptions<Name>,
+  overrideOf: (route: Route) => unknown,
+): FastifyPluginCallback {
   const { hook: phase = "onRequest", ...defaults } = { ...options };
   validateWord("hook", phase, HOOKS);
-  const hookForRoute = createRoutes(defaults, rateLimitHook<string>);
+  const hookForOverride = createRoutes(defaults, rateLimitHook<string>);
+  const defaultHook = hookForOverride(undefined);
+  const findOwnHook = memoize((route: Route) =>
+    hookForOverride(overrideOf(route) as RouteOverride<RateLimitOptions>),
+  );
+  const hookForRoute = (route: Route | undefined) =>
+    route?.tidegate === undefined ? defaultHook : findOwnHook(route);
 
   const plugin: FastifyPluginCallback = (app, _options, ready) => {
     rejectUseAsHook(app);
     if (!app.hasRequestDecorator("rateLimit")) app.decorateRequest("rateLimit", undefined);
 
     // Create the hook of each route as it is added, so that mistakes in its options show at start.
-    app.addHook("onRoute", (route) => {
-      const isLimited = hookForRoute(route.config?.tidegate) !== undefined;
-      if (isLimited) route.handler = withWatchedPromise(route.handler);
+    app.addHook("onRoute", function (route) {
+      rejectPeerConfig(this, route);
+      const { method, url, config } = route;
+      const hook = withRouteAdvice(route, () => hookForRoute({ ...config, method, url }));
+      if (hook !== undefined) route.handler = withWatchedPromise(route.handler);
     });
 
     const configOf = createConfigReader();
     const limitHook: Hook = (request, reply, done) => {
-      const routeHook = hookForRoute(configOf(request)?.tidegate);
+      const routeHook = hookForRoute(configOf(request));
       if (routeHook === undefined) {
         done();
       } else {
@@ -118,17 +148,35 @@ export function rateLimit<Name extends string>(
 /**
  * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
  * own. It counts in memory, unless you pass a `store` and a `name`.
+ * A route can have a limit of its own: `config: { tidegate: { limit: 5, window: "15m" } }`.
  * The result also has that `limiter` and its `policy`, for example to reset a key.
  * @throws TidegateError INVALID_OPTION with the option's name.
  * @example
  * await app.register(limitRequests({ limit: 100, window: "1m" }));
  */
 export function limitRequests(
-  options: ShortForm<PluginOptions>,
+  options: ShortForm<PluginOptions, string>,
+  ...misplaced: []
 ): FastifyPluginCallback & OwnLimiter<FastifyRequest> {
-  rejectInstance("limitRequests", options);
-  const longForm = toLongForm(options, [...FASTIFY.extraOptions, "hook"]);
-  return withOwnLimiter(rateLimit(longForm), longForm);
+  const longForm = withPeerAdvice(FASTIFY_RATE_LIMIT, misplaced.at(0) ?? options, () => {
+    rejectInstance("limitRequests", options);
+    return toLongForm(options, [...FASTIFY.extraOptions, "hook"], keyReader(options));
+  });
+  const overrideOf = createRouteLimits(longForm.limiter, options, keyReader);
+  return withOwnLimiter(createPlugin(longForm, overrideOf), longForm);
+}
+
+// The README of @fastify/rate-limit has `app.register(import(...), options)`. Without a default export, Fastify would
+// fail on that with "plugin.toString is not a function", instead of our error with the line to write.
+// biome-ignore lint/style/noDefaultExport: Fastify reads the default export.
+export default limitRequests;
+
+/** As in @fastify/rate-limit, a function `limit` receives the key as its second argument. */
+function keyReader(options: {
+  readonly key?: unknown;
+}): (request: FastifyRequest) => Promise<string> {
+  return async (request) =>
+    String(await valueFor<unknown, FastifyRequest>(options.key, request, "", clientIp));
 }
 
 /**
@@ -161,7 +209,10 @@ export function clientIp(request: FastifyRequest): string {
   return FASTIFY.clientIp(request);
 }
 
-/** Most plugins are registered as `app.register(plugin, options)`. That would pass the instance as our options. */
+/**
+ * Most plugins are registered as `app.register(plugin, options)`. That would pass the instance as our options, and
+ * those as the argument `misplaced`.
+ */
 function rejectInstance(name: string, options: unknown): void {
   if (!hasField(options, "addHook")) return;
 

@@ -42,9 +42,10 @@ function afterLongDelay(delayMs: number, work: () => void, options?: TimerOption
 }
 
 const timers = nodeModule("timers") ?? globalThis;
-/** Browsers have no setImmediate(). */
+/** Browsers have no setImmediate(), and that of Next.js's Edge runtime only throws. */
+const IS_EDGE = "EdgeRuntime" in globalThis;
 const currentSetImmediate = (): ((work: () => void) => unknown) =>
-  timers.setImmediate ?? setTimeout;
+  IS_EDGE ? setTimeout : (timers.setImmediate ?? setTimeout);
 const setImmediateAtLoad = currentSetImmediate();
 
 /** Runs work in the event loop's check phase: after all I/O callbacks of the tick, before it waits again. */

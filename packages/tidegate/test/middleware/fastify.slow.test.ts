@@ -9,10 +9,10 @@
 // In the header RateLimit, r is the remaining units, and t the seconds until there are more.
 
 import assert from "node:assert/strict";
-import Fastify, { type FastifyRequest } from "fastify";
+import Fastify, { type FastifyReply, type FastifyRequest } from "fastify";
 import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
-import { describe, it } from "vitest";
+import { describe, it, onTestFinished } from "vitest";
 import { errorBody, listen, responseHeadersFor, seenInNode, translator } from "./adapter.ts";
 import { createSetup, createWarningLog, fastifyTrustOf, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
@@ -208,5 +208,41 @@ describe("rateLimit on Fastify: injected requests and mistakes", () => {
     });
     // @ts-expect-error The compiler rejects it too.
     assert.throws(() => rateLimit({ limiter, policy: "apo" }), { code: "UNKNOWN_POLICY" });
+  });
+});
+
+describe("rateLimit on Fastify: an answer through reply.raw", () => {
+  async function answerWith(answer: (reply: FastifyReply) => unknown) {
+    const app = Fastify();
+    await app.register(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
+    app.get("/", (_request, reply) => void answer(reply));
+    await app.ready();
+
+    const server = await listen(app.server);
+    onTestFinished(server.close);
+    return (await fetch(server.url)).headers;
+  }
+
+  it("has the headers", async () => {
+    for (const answer of [
+      ({ raw }: FastifyReply) => raw.end(),
+      (reply: FastifyReply) =>
+        reply.hijack().raw.writeHead(200, { "content-type": "text/event-stream" }).end(),
+    ]) {
+      const headers = await answerWith(answer);
+      assert.equal(headers.get("ratelimit"), '"api";r=2;t=10');
+      assert.ok(headers.has("ratelimit-policy"));
+    }
+  });
+
+  it("lacks them if the handler has removed them, or a shared cache may keep it", async () => {
+    for (const answer of [
+      (reply: FastifyReply) => reply.removeHeader("ratelimit").raw.end(),
+      (reply: FastifyReply) => reply.removeHeader("ratelimit").send(),
+      ({ raw }: FastifyReply) =>
+        raw.writeHead(200, { "cache-control": "public, max-age=60" }).end(),
+    ]) {
+      assert.equal((await answerWith(answer)).get("ratelimit"), null);
+    }
   });
 });

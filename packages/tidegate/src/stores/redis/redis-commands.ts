@@ -74,3 +74,6 @@ export function sendOutsideRequests<Commands extends RedisCommands>(commands: Co
   }
   return commands;
 }
+
+/** Sent in place of an abandoned command, because ioredis expects one reply for each. */
+export const NO_OP_COMMAND = "*1\r\n$4\r\nPING\r\n";

@@ -6,8 +6,8 @@
 //
 // A *hash tag* is the text in the first braces of a key. A Cluster places a key by that text alone, as most proxies do.
 
-import { createHash } from "node:crypto";
 import { messageOf } from "../../platform/message-of.ts";
+import { sha1 } from "../../platform/sha1.ts";
 import { scaleTimeout } from "../../platform/timeout-scale.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
@@ -125,9 +125,7 @@ export class Shards {
 
 /** Returns hash tags that reach all shards. They are hashes, because some proxies send similar keys to one server. */
 export function spreadTags(): string[] {
-  return Array.from({ length: SPREAD_TAG_COUNT }, (_, index) =>
-    createHash("sha1").update(`${index}`).digest("hex"),
-  );
+  return Array.from({ length: SPREAD_TAG_COUNT }, (_, index) => sha1(`${index}`));
 }
 
 /**

@@ -1,10 +1,12 @@
 // Turns the options of `limitRequests()` into those of `rateLimit()`. No other file of the middlewares may import the
 // limiter, because applications that use tidegate-client would then have it in their bundle.
 
+import type { Limit } from "../../../algorithms/algorithms.ts";
 import { slidingWindow } from "../../../algorithms/sliding-window/definition.ts";
 import { registerShortForm } from "../../../calls/dashboard-handle.ts";
 import { createLimiter } from "../../../create-limiter.ts";
 import type { Limiter } from "../../../limiter.ts";
+import { parseDuration } from "../../../options/duration.ts";
 import {
   optionError,
   requireFunction,
@@ -19,19 +21,24 @@ import type { OnStoreFailure, PolicyOptions } from "../../../policy/policy-optio
 import { identityOf, type Store, unwrapStore } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../../../runtime/misuse.ts";
-import { lastKey } from "../visit.ts";
+import { lastKey, setStoreOf } from "../visit.ts";
+import { identifyStore, type OpenLimit, registerLimit, rejectSharedCount } from "./open-limits.ts";
 import { COMMON_OPTIONS } from "./settings.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */
-export interface RequestLimit {
-  /** Requests that a caller may send in one window. */
-  readonly limit: number;
+export interface RequestLimit<Request = unknown, Second = unknown> {
+  /**
+   * Requests that a caller may send in one window, or a function of the request that returns them. Its second argument
+   * is the response in Express, and the key in Fastify.
+   */
+  readonly limit: number | ((request: Request, second: Second) => number | Promise<number>);
   /** A duration such as "60s" or "15m". A bare number is rejected. */
   readonly window: string;
   /** Shares the counts between processes, as redisStore() does. It needs a `name`. Default: memory of its own. */
   readonly store?: Store | undefined;
   /**
-   * The name of the policy, such as "login". Limits with the same name on one store share their counts.
+   * The name of the policy, such as "login". Limits with the same store, name and window share their counts, so
+   * they must have the same `limit`.
    * Default: a name such as "100-per-1m", for the headers.
    */
   readonly name?: string;
@@ -51,7 +58,15 @@ export interface RequestLimit {
 }
 
 /** Options of `limitRequests()`: a limit in place of `limiter`, `policy` and `plan`, and all other `Options`. */
-export type ShortForm<Options> = RequestLimit & Omit<Options, "limiter" | "policy" | "plan">;
+export type ShortForm<Options, Second = undefined> = RequestLimit<RequestOf<Options>, Second> &
+  Omit<Options, "limiter" | "policy" | "plan">;
+
+type RequestOf<Options> = Options extends { readonly skip?: (request: infer Request) => unknown }
+  ? Request
+  : never;
+
+/** Returns the second argument of the function `limit`. */
+type SecondArgument = (request: never) => unknown;
 
 /** The properties that the result of `limitRequests()` has, besides being a middleware. */
 export interface OwnLimiter<Request> {
@@ -66,7 +81,10 @@ export interface OwnLimiter<Request> {
   keyOf(request: Request): string | undefined;
 }
 
-type AnyShortForm = RequestLimit & { readonly limits?: unknown; readonly onWarning?: Warn };
+/** The limit of any framework. */
+export type AnyLimit = RequestLimit<never, never>;
+
+type AnyShortForm = AnyLimit & { readonly limits?: unknown; readonly onWarning?: Warn };
 
 const LIMIT_OPTIONS = [
   "limit",
@@ -88,25 +106,79 @@ const LONG_FORM_OPTIONS = ["limiter", "policy", "plan"];
 export function toLongForm<Options extends AnyShortForm>(
   options: Options,
   extraOptions: readonly string[],
+  secondArgument?: SecondArgument,
 ): Omit<Options, keyof RequestLimit> & { limiter: Limiter; policy: string } {
   validateShortForm(options, extraOptions);
   const { limit, window, store, name, coordination, timeout, onStoreFailure, maxBytes, ...rest } =
     options;
-
-  const limits = [slidingWindow({ limit, window })];
-  const policy = name ?? `${limit}-per-${window.replace(/\W/g, "_")}`;
+  const { definition, openLimit } = defineLimit(options);
+  const { policy } = openLimit;
 
   const singleton = store && nameForDevServer(policy, store);
 
   // The short form has no option `telemetry`, so the limiter's warnings, as about a failed store, go to `onWarning`.
   const { onWarning } = options;
   const telemetry = onWarning && { onWarning };
-  const policies = { [policy]: { limits, coordination, timeout, onStoreFailure } as PolicyOptions };
+  const policies = { [policy]: definition };
   const limiter = withoutPolicyPath(() =>
     createLimiter<string>({ singleton, store, maxBytes, telemetry, policies }),
   );
+  setStoreOf(limiter, openLimit.store);
+  registerLimit(limiter, openLimit);
 
-  return { ...rest, limiter, policy };
+  return { ...rest, ...chooseLimits(options, secondArgument), limiter, policy };
+}
+
+/**
+ * Adds a further limit to a limiter from toLongForm(), as for one route. Returns the options that select it.
+ * @param options those of toLongForm(), with the `limit`, `window` and `name` of the new limit.
+ */
+export function addLimit(
+  limiter: Limiter,
+  options: AnyLimit,
+  secondArgument?: SecondArgument,
+): { readonly policy: string; readonly limits?: LimitsOfRequest } {
+  const { definition, openLimit } = defineLimit(options);
+  limiter.setPolicy(openLimit.policy, definition);
+  registerLimit(limiter, openLimit);
+  return { policy: openLimit.policy, ...chooseLimits(options, secondArgument) };
+}
+
+/** @throws TidegateError INVALID_OPTION if the limit is invalid, or would share the count of another. */
+function defineLimit(options: AnyLimit): { definition: PolicyOptions; openLimit: OpenLimit } {
+  const { limit, window, store, name, coordination, timeout, onStoreFailure } = options;
+  const isFunction = typeof limit === "function";
+  // With a function, each request brings its own limit, and that of the policy is only a placeholder.
+  const limits = [slidingWindow({ limit: isFunction ? 1 : limit, window })];
+
+  const openLimit = {
+    store: identifyStore(store),
+    policy: name ?? `${isFunction ? "requests" : limit}-per-${window.replace(/\W/g, "_")}`,
+    windowMs: parseDuration("window", window),
+    size: isFunction ? String(limit) : limit,
+  };
+  rejectSharedCount(openLimit);
+  return {
+    openLimit,
+    definition: { limits, coordination, timeout, onStoreFailure } as PolicyOptions,
+  };
+}
+
+type LimitsOfRequest = (request: object) => Promise<readonly Limit[]>;
+
+/** Turns a function `limit` into the option `limits`. */
+function chooseLimits(
+  { limit, window }: AnyLimit,
+  secondArgument: SecondArgument | undefined,
+): { readonly limits?: LimitsOfRequest } {
+  if (typeof limit !== "function") return {};
+
+  return {
+    async limits(request) {
+      const second = limit.length > 1 ? await secondArgument?.(request as never) : undefined;
+      return [slidingWindow({ limit: await limit(request as never, second as never), window })];
+    },
+  };
 }
 
 /**
@@ -131,7 +203,7 @@ export function withOwnLimiter<Middleware extends object>(
 ): Middleware & OwnLimiter<object> {
   registerShortForm(limiter, policy);
 
-  const keyOf = (request: object) => lastKey(request, limiter);
+  const keyOf = (request: object) => lastKey(request, limiter, policy);
   return Object.assign(middleware, { limiter, policy, keyOf });
 }
 
@@ -159,6 +231,10 @@ function validateShortForm(options: AnyShortForm, extraOptions: readonly string[
     });
   }
 
+  if (typeof options.limit === "function" && options.limits !== undefined) {
+    throw invalid({ path: ["limits"], wrong: "must be left out if limit is a function" });
+  }
+
   if (options.name !== undefined) {
     validateName("name", options.name);
   } else if ("store" in options) {
@@ -171,7 +247,7 @@ function validateShortForm(options: AnyShortForm, extraOptions: readonly string[
 }
 
 /** The limiter would reject a missing store too, but its remedies need options that the short form lacks. */
-function validateCoordination({ coordination, store }: RequestLimit): void {
+function validateCoordination({ coordination, store }: AnyLimit): void {
   validateWord("coordination", coordination, ["central", "hybrid"]);
   if (store !== undefined && unwrapStore(store).isShared) return;
 

@@ -10,7 +10,7 @@ import { markNotRun } from "../../../errors.ts";
 import { memoize } from "../../../platform/memoize.ts";
 import { afterSteps } from "../../../ports/timer.ts";
 import { systemTimer } from "../../../runtime/system.ts";
-import { NO_OP_COMMAND } from "../connection/abandonable-command.ts";
+import { NO_OP_COMMAND } from "../redis-commands.ts";
 
 /** Makes a command expire after `waitMs` in the offline queue. Call it before ioredis gets the command. */
 export function expireInIoredis(client: Redis | Cluster, command: Command, waitMs: number): void {

@@ -3,6 +3,7 @@
 
 import type { Socket } from "node:net";
 import type { Command } from "ioredis";
+import { NO_OP_COMMAND } from "../redis-commands.ts";
 import { loadIoredis } from "./open-ioredis.ts";
 
 export interface AbandonableCommand extends Command {
@@ -13,9 +14,6 @@ export interface AbandonableCommand extends Command {
   /** Rejects the command, and prevents it from being written from now on. */
   abandon(error: Error): void;
 }
-
-/** Sent in place of an abandoned command, because ioredis expects one reply for each. */
-export const NO_OP_COMMAND = "*1\r\n$4\r\nPING\r\n";
 
 /** The class extends `Command` of ioredis, so it can be created only once that optional package is loaded. */
 export function createAbandonableCommandClass(): new (

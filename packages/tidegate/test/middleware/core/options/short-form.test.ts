@@ -134,10 +134,11 @@ const WRONG_OPTIONS: [options: object, field: string, message: RegExp][] = [
   [{ name: "log in" }, "name", /"log in"/],
   [{ limit: undefined }, "limit", /got nothing/],
   [{ window: 60_000 }, "window", /60000/],
-  [{ windowMs: 60_000 }, "windowMs", /of limitRequests.*"window"/],
+  [{ windowMs: 60_000 }, "windowMs", /of limitRequests.*"window"|windowMs -> window: "1m"/],
   [{ policy: "api" }, "policy", /rateLimit\(\)/],
   [{ plan: "pro" }, "plan", /rateLimit\(\)/],
   [{ limits: [slidingWindow({ limit: 9, window: "1d" })] }, "limits", /a function/],
+  [{ limit: () => 5, limits: () => [] }, "limits", /left out if limit is a function/],
   [{ onWarning: "log" }, "onWarning", /a function/],
   [{ timeout: "5s" }, "timeout", /^timeout must be .* at most 1s/],
   [{ onStoreFailure: "block" }, "onStoreFailure", /^onStoreFailure must be .*deny/],
@@ -192,6 +193,47 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
         const send = await start(t, { limit: 1, window: "1h", ...options });
         assert.equal((await send()).status, expected);
       }
+    });
+
+    it("takes a function of the request as its limit", async (t) => {
+      let allowed = 1;
+      const limit = async (request: unknown) => (request instanceof Object ? allowed : 0);
+      const send = await start(t, { limit, window: "1h" });
+      assert.deepEqual([(await send()).status, (await send()).status], [200, 429]);
+
+      allowed = 2;
+      const { status, headers } = await send();
+      assert.deepEqual([status, (await send()).status], [200, 429]);
+      assert.equal(headers.get("ratelimit-policy"), '"requests-per-1h";q=2;w=3600');
+    });
+
+    it("rejects another limit with the same store, name and window", async () => {
+      const first = { limit: 100, window: "1h", store: memoryStore(), name: "api" };
+      await createApplication(first);
+
+      await assert.rejects(createApplication({ ...first, limit: 5, window: "60m" }), {
+        field: "name",
+        message: /"api" already belongs to a limit of 100 .* its own name/,
+      });
+      for (const change of [{ name: "login" }, { window: "1m" }, { store: memoryStore() }]) {
+        await createApplication({ ...first, limit: 5, ...change });
+      }
+    });
+
+    it("counts a request once if it passes two equal limits", async (t) => {
+      const options = {
+        limit: 2,
+        window: "1h",
+        store: memoryStore(),
+        name: "api",
+        key: () => "ada",
+      };
+      const server = await listen(
+        await WITH_TWO_LIMITS[framework]!(options, options, async () => {}),
+      );
+      t.onTestFinished(server.close);
+
+      for (const expected of [200, 200, 429]) assert.equal((await get(server)).status, expected);
     });
 
     it("gives each new application its own count under NODE_ENV=development", async (t) => {
@@ -353,4 +395,39 @@ it("reuses the limiter of a named limit in a dev server only for the same Redis 
 
   assert.equal(create("first:"), create("first:"));
   assert.notEqual(create("first:"), create("second:"));
+});
+
+it("two stores with one URL have the same counts, until the first limit is closed", async () => {
+  const create = (limit: number, prefix = "shop") => {
+    const store = redisStore({ url: UNREACHABLE_URL, prefix });
+    return closeWithTest(
+      forExpress.limitRequests({ limit, window: "1h", store, name: "api", onWarning() {} }),
+    );
+  };
+  const first = create(100);
+
+  assert.throws(() => create(5), { field: "name" });
+  create(5, "staging");
+  await first.limiter.close();
+  create(5);
+});
+
+it("a function for the limit receives the response in Express, and the key in Fastify", async (t) => {
+  const inExpress = forExpress.limitRequests({
+    limit: (_req, res) => res.app.locals.limit,
+    window: "1h",
+  });
+  const app = express().use(inExpress, (_req, res) => res.end());
+  app.locals.limit = 7;
+  const server = await listen(app);
+  t.onTestFinished(server.close);
+  assert.match(String((await get(server)).headers.get("ratelimit-policy")), /q=7;/);
+
+  const inFastify = forFastify.limitRequests({
+    limit: (_request, key) => key.length,
+    window: "1h",
+    key: () => "ada",
+  });
+  const { headers } = await Fastify().register(inFastify).inject("/");
+  assert.match(String(headers["ratelimit-policy"]), /q=3;/);
 });

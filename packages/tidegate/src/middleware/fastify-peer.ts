@@ -1,0 +1,100 @@
+// The options of @fastify/rate-limit 11, each with its replacement, for the plugin and for a route.
+
+import type { FastifyInstance, RouteOptions } from "fastify";
+import { asRecord } from "../platform/untyped.ts";
+import {
+  changesError,
+  listChanges,
+  type Peer,
+  REMOVE,
+  toCode,
+  toWindow,
+} from "./core/options/peer-options.ts";
+
+export const FASTIFY_RATE_LIMIT: Peer = {
+  name: "@fastify/rate-limit",
+  mount: (call) => `await app.register(${call})`,
+  defaultLimit: 1_000,
+  replace(options) {
+    const { max, timeWindow, allowList, skipOnError, store } = options;
+    const sharedStore =
+      'store: redisStore({ client: redis }), name: "api" /* from "tidegate/redis" */';
+    const penalty = {
+      advice: "for a penalty, give a policy of createLimiter() the option blockFor",
+    };
+    const observer = { advice: "read request.rateLimit in a hook onResponse" };
+
+    return {
+      max: `limit: ${toCode(max, "max")}`,
+      timeWindow:
+        typeof timeWindow === "function"
+          ? { advice: "write a fixed window, and choose others with the option limits" }
+          : `window: ${toWindow(timeWindow)}`,
+      global:
+        options.global === false
+          ? "skip: (request) => !request.routeOptions.config.tidegate"
+          : REMOVE,
+      keyGenerator: "key: keyGenerator",
+      ipv6Subnet: `ipv6Prefix: ${toCode(options.ipv6Subnet, "64")}`,
+      allowList:
+        typeof allowList === "function"
+          ? "skip: (request) => allowList(request, clientIp(request))"
+          : "skip: (request) => [...allowList].includes(request.ip)",
+      errorResponseBuilder:
+        "onDenied: (request, reply, decision) => reply.code(429).send(yourBody(decision))",
+      enableDraftSpec: options.enableDraftSpec ? 'headers: "draft-6"' : REMOVE,
+      addHeaders: "legacyHeaders: true",
+      addHeadersOnExceeding: "legacyHeaders: true",
+      redis: sharedStore,
+      store: typeof store === "function" ? sharedStore : undefined,
+      nameSpace: { advice: "pass it to redisStore() as prefix" },
+      skipOnError: `onStoreFailure: "${skipOnError ? "allow" : "deny"}"`,
+      cache: { advice: "remove it, or bound the memory with maxBytes" },
+      groupId: { advice: "register a limitRequests() inside the plugin that adds these routes" },
+      ban: penalty,
+      onBanReach: penalty,
+      continueExceeding: penalty,
+      exponentialBackoff: penalty,
+      onExceeding: observer,
+      onExceeded: observer,
+    };
+  },
+};
+
+/** Fastify ignores a `config` that no plugin reads, so a login would lose its strict limit with the peer's removal. */
+export function rejectPeerConfig(
+  app: FastifyInstance,
+  { config, method, url }: RouteOptions,
+): void {
+  const { rateLimit, tidegate } = asRecord(config);
+  const isLeftOver = rateLimit !== undefined && rateLimit !== null && tidegate === undefined;
+  if (!isLeftOver || app.hasDecorator("rateLimit")) return;
+
+  const options = asRecord(rateLimit);
+  const changes = listChanges(FASTIFY_RATE_LIMIT, options);
+  const isLimit = ([option]: (typeof changes)[number]) =>
+    option === "max" || option === "timeWindow";
+  const limit = changes
+    .filter(isLimit)
+    .flatMap(([, code]) => (typeof code === "string" ? code : []));
+  const others = changes.filter((change) => !isLimit(change));
+
+  const replacement = rateLimit === false ? "false" : `{ ${limit.join(", ")} }`;
+  const sentence =
+    `The route ${method} ${url} has config.rateLimit, which has no effect without ${FASTIFY_RATE_LIMIT.name}. ` +
+    `Write config: { tidegate: ${replacement} }${others.length > 0 ? ", and change its other options:" : ""}`;
+  throw changesError(sentence, others, "config.rateLimit");
+}
+
+/** Returns the result of `create`. If that throws, and a route has options of the peer, the error lists them all. */
+export function withRouteAdvice<Result>(route: RouteOptions, create: () => Result): Result {
+  try {
+    return create();
+  } catch (error) {
+    const changes = listChanges(FASTIFY_RATE_LIMIT, asRecord(route.config?.tidegate));
+    if (changes.length === 0) throw error;
+
+    const problem = `The route ${route.method} ${route.url} has options of ${FASTIFY_RATE_LIMIT.name}`;
+    throw changesError(`${problem}. Change them like this:`, changes);
+  }
+}
