@@ -46,6 +46,11 @@ test.for(VISITOR_CASES.filter(({ variable }) => !variable))("$name", ({ peer, re
   }
 });
 
+test("the X-Real-IP that the calling proxy adds to a health check does not discredit the balancer", () => {
+  keyOf({}, { ...via("10.7.0.1"), "x-real-ip": "10.7.0.1" });
+  assert.equal(keyOf({}, via("192.0.2.1, 10.7.0.1")), "192.0.2.1");
+});
+
 test("a number of trusted hops is skipped, but never the only hop", () => {
   assert.equal(keyOf({ trustedHops: 1 }, via("10.0.0.1, 10.0.0.2, 10.0.0.3")), "10.0.0.2");
   assert.equal(keyOf({ trustedHops: 1 }, via("192.0.2.1")), "192.0.2.1");
