@@ -21,13 +21,15 @@ export interface ApiResult<T> {
 interface RequestOptions {
   method?: string;
   body?: object;
+  /** Set if a request with a body changes nothing. */
+  onlyReads?: boolean;
   responseType?: "json" | "blob";
 }
 
 /** Sends a request to a path below /admin/v1/. Never rejects. */
 export async function callApi<T>(
   path: string,
-  { method = "GET", body, responseType = "json" }: RequestOptions = {},
+  { method = "GET", body, onlyReads, responseType = "json" }: RequestOptions = {},
 ): Promise<ApiResult<T>> {
   try {
     const headers = new Headers();
@@ -44,7 +46,8 @@ export async function callApi<T>(
     return { data: await response[responseType]() };
   } catch {
     // The service may have applied a change although its response was lost.
-    const caveat = body ? " The change may have been made: see Changes before you retry." : "";
+    const caveat =
+      body && !onlyReads ? " The change may have been made: see Changes before you retry." : "";
     return { problem: { detail: `The service does not answer.${caveat}` } };
   }
 }

@@ -29,8 +29,8 @@ export function formatPercent(count: number, total: number) {
   return percent < 1 ? "<1%" : `${Math.min(99, Math.round(percent))}%`;
 }
 
-/** Formats a time in the browser's time zone. Omits the current year. */
-export function formatTime(iso: string) {
+/** Formats a time, by default in the browser's time zone. Omits the current year. */
+export function formatTime(iso: string, timeZone?: string) {
   const date = new Date(iso);
   const isThisYear = date.getFullYear() === new Date().getFullYear();
 
@@ -41,10 +41,14 @@ export function formatTime(iso: string) {
     hour: "2-digit",
     minute: "2-digit",
     second: "2-digit",
+    timeZone,
     timeZoneName: "short",
   });
 }
 
+/** For a time of the history, which does not have its seconds. */
+export const formatMinute = (iso: string) => formatTime(iso).replace(/(?<=\d\d:\d\d):\d\d/, "");
+
 /** Converts the ISO times in a sentence of the API to the browser's time zone. One in quotes is a value to copy. */
 export const withLocalTimes = (sentence: string) =>
-  sentence.replace(/(?<!")\d{4}-\d\d-\d\dT[\d:.]+Z/g, formatTime);
+  sentence.replace(/(?<!")\d{4}-\d\d-\d\dT[\d:.]+Z/g, (iso) => formatTime(iso));

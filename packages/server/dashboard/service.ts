@@ -17,8 +17,8 @@ export interface ChangeForm {
   revision: number;
   /** Returns the members of the request's body that are specific to this form. */
   readBody?: (fields: FormData) => object;
-  /** Returns a line for each edited limit, or undefined while the form shows no limits. */
-  describeEdits?: (fields: FormData) => string[] | undefined;
+  /** Returns a line for each edited limit. */
+  describeEdits?: (fields: FormData) => string[];
   /** Returns why there is nothing to save, if so. */
   findNothingToSave?: (fields: FormData) => string | undefined;
   /** Returns the ids of the limits in the request, in their order. See limit-values.ts. */

@@ -24,6 +24,8 @@ export interface TrafficReport {
   liveMinutes: number;
   /** The totals and the top keys of each policy. */
   traffic: readonly (PolicyTraffic | PolicyHistory)[];
+  /** True until `traffic` has arrived. */
+  isLoading: boolean;
   /** True if `traffic` has hashes instead of keys. */
   isHashed: boolean;
   /** True if an unknown amount is missing from `traffic`. */
@@ -54,6 +56,7 @@ export function useTrafficReport(filter: HistoryFilter = {}, liveMinutes = 60): 
       ...common,
       isLive: true,
       traffic: status.traffic,
+      isLoading: false,
       isHashed: false,
       isPartial: status.unknownNodes.length > 0,
       caption: "Traffic of the last minute",
@@ -65,6 +68,7 @@ export function useTrafficReport(filter: HistoryFilter = {}, liveMinutes = 60): 
     ...common,
     isLive: false,
     traffic: history?.policies ?? [],
+    isLoading: history === undefined,
     isHashed: history?.keys === "hashed",
     isPartial: !history?.isOn || history.gaps.length > 0 || mayHaveLostTraffic(history),
     caption: `Traffic ${span}`,

@@ -1,14 +1,14 @@
 // What version 0.3 has added to the log of changes: the kind `lift`, and the fields `inherits`, `withPlan` and
-// `graceUntil`. As with story.ts, change neither the calls nor the expectations.
+// `graceUntil`. Later versions only read them. For the samples, 0.3 raised "x" to 20 for "org:1", gave "max" the plan
+// "pro" with an "x" of 30, unblocked "ada" and "bob", and then loaded a file that no longer blocked "bob".
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import type { Scope } from "tidegate-test-support/suite-scope";
-import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import type { StoredFormat } from "./format.ts";
 import { type RedisDump, redisWith } from "./library-formats.ts";
-import { type DatabaseRows, SAMPLE_ACCESS, type StartedNode, startWith } from "./sample-service.ts";
-import { dumpLog, withRedis } from "./service-formats.ts";
+import { type DatabaseRows, type StartedNode, startWith } from "./sample-service.ts";
+import { withRedis } from "./service-formats.ts";
 
 const daily = (name: string, limit: number) => ({
   algorithm: "fixed-window",
@@ -47,26 +47,6 @@ async function limitsOf({ client }: StartedNode, key: string) {
   return blocked ? "blocked" : limits.map(({ limit }) => limit);
 }
 
-async function write(node: StartedNode, redisUrl?: string): Promise<void> {
-  await node.override({ key: "org:1", limits: [daily("x", 20)] });
-  await node.override({ key: "max", plan: "pro", limits: [daily("x", 30)] });
-  for (const key of ["ada", "bob"]) await node.call("POST", "/policies/api/unblock", { key });
-
-  const configuration = await createConfiguration({
-    ports: { http: 0, grpc: 0, admin: 0 },
-    data: { directory: node.directory },
-    access: SAMPLE_ACCESS,
-    ...settingsThatBlock(["ada"], redisUrl),
-  });
-  await node.service.reload({ configuration });
-}
-
-function assertHasAllFields(stored: string): void {
-  for (const part of ['"kind":"lift"', '"inherits":true', '"withPlan":true', '"graceUntil":']) {
-    assert.ok(stored.includes(part), part);
-  }
-}
-
 async function expectChanges(node: StartedNode): Promise<void> {
   // Without `inherits`, the raise would hide the plan of the pattern.
   assert.deepEqual(await limitsOf(node, "org:1"), [20, 50]);
@@ -75,17 +55,20 @@ async function expectChanges(node: StartedNode): Promise<void> {
   assert.deepEqual(await limitsOf(node, "ada"), [5, 50]);
   // His block has left the file in between, which has ended its lift.
   assert.equal(await limitsOf(node, "bob"), "blocked");
+
+  // A stored lift is a standing change, which the table shows and which can be removed.
+  const { settings } = await node.explain({ policy: "api", key: "ada" });
+  assert.partialDeepStrictEqual(settings[0], { now: { summary: "unblocked", source: "change" } });
+  assert.equal(settings[0]!.until, undefined);
+  await node.call("PUT", "/policies/api/settings", { key: "ada", remove: [{ setting: "block" }] });
+  assert.equal(await limitsOf(node, "ada"), "blocked");
+
+  // A new limit leaves the stored one.
+  await node.override({ key: "org:1", limits: [daily("y", 60)] });
+  assert.deepEqual(await limitsOf(node, "org:1"), [20, 60]);
 }
 
 export const liftsInFiles: StoredFormat<DatabaseRows> = {
-  async record(context) {
-    const node = await start(context, {});
-    await write(node);
-
-    const rows = await node.stopAndDump();
-    assertHasAllFields(Object.values(rows).join());
-    return rows;
-  },
   async read(context, rows) {
     const node = await start(context, rows);
     assert.deepEqual((await node.status()).nodes[0]!.problems, []);
@@ -94,23 +77,10 @@ export const liftsInFiles: StoredFormat<DatabaseRows> = {
 };
 
 export const liftsInRedis: StoredFormat<RedisDump> = {
-  async record(context) {
-    const redis = await redisWith(context);
-    const node = await start(context, {}, redis.url);
-    await eventually(node.service.storeAnswers);
-    await write(node, redis.url);
-
-    // The reload writes its change in the background.
-    return eventually(async () => {
-      const dump = await dumpLog(redis);
-      const values = Object.values(dump).flat();
-      assertHasAllFields(values.map((value) => Buffer.from(value, "base64")).join());
-      return dump;
-    });
-  },
   async read(context, dump) {
     const { url } = await redisWith(context, dump);
     const node = await start(context, {}, url);
-    await eventually(() => expectChanges(node));
+    await eventually(async () => assert.deepEqual(await limitsOf(node, "org:1"), [20, 50]));
+    await expectChanges(node);
   },
 };

@@ -13,7 +13,9 @@ beforeEach(() => {
 });
 
 // The table needs a real PostgreSQL, so test/outside/upgrade/postgres-sample.test.ts records it.
-const names = Object.keys(FORMATS).filter((name) => name !== "postgres-table") as FormatName[];
+const names = (Object.keys(FORMATS) as FormatName[]).filter(
+  (name) => name !== "postgres-table" && FORMATS[name].record !== undefined,
+);
 
 for (const name of names) {
   test(

@@ -101,6 +101,12 @@ export const see = (within: Page | Locator, text: string | RegExp) =>
 export const card = (page: Page, name: string) =>
   page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
 
+/** Returns the lines of a setting, such as "Plan" or 'Limit "month"': in the open form, or in the table of the page. */
+export function setting(page: Page, name: string, where: "form" | "page" = "form"): Locator {
+  const has = page.getByRole("rowheader", { name, exact: true });
+  return page.locator(where === "form" ? "dialog" : "main").locator("tr", { has });
+}
+
 /** Saves a picture of the whole page in node_modules/.cache/screenshots. */
 export const screenshot = (page: Page, name: string) =>
   page.screenshot({

@@ -68,7 +68,8 @@ test("one of 100,000 overrides is found and removed, and no page loads them all"
   // The filter ignores case, and finds org:7777 and org:77770 to org:77779. The first is removed.
   await page.getByLabel("Filter overrides").fill("ORG:7777");
   await see(page, "org:77779");
-  await press(page, "Remove");
+  await press(page, "Edit");
+  await page.getByLabel("Remove this change").check();
   await save(page);
 
   // Each override was a change, and so was the removal.

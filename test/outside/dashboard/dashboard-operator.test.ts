@@ -12,13 +12,13 @@ import { type TestContext, test } from "vitest";
 import { adminOf, bucket } from "../../../packages/server/test/frontends/admin/support.ts";
 import {
   assertUsable,
-  card,
   check,
   openDashboard,
   press,
   save,
   screenshot,
   see,
+  setting,
   startNode,
   submit,
   visit,
@@ -76,13 +76,16 @@ function expectLimits(nodes: TidegateProcess[], expected: Record<string, number 
 }
 
 async function fillLimits(page: Page, capacity: number, end?: string) {
-  await press(page, "Override limits");
+  await press(page, "Edit settings");
   await page.getByLabel("Capacity").first().fill(`${capacity}`);
-  if (end !== undefined) await page.getByLabel("Ends after").fill(end);
+  if (end !== undefined) await limitLine(page).getByLabel("Ends after").fill(end);
 }
 
 const dialog = (page: Page) => page.getByRole("dialog");
-const layer = (page: Page, hasText: string) => card(page, "Override").locator("li", { hasText });
+const limitLine = (page: Page) =>
+  dialog(page)
+    .locator("tr", { has: page.getByLabel("Capacity") })
+    .first();
 
 test(
   "a temporary raise is set, corrected and removed without the standing one",
@@ -92,16 +95,15 @@ test(
     await admin().override({ key: "ada", limits: bucket(20) });
 
     await step(keyPage("ada"), async (page) => {
-      await fillLimits(page, 500);
-      assert.equal(await page.getByLabel("Ends after").inputValue(), "1 hour");
-      await see(dialog(page), /^The key keeps “burst of 20/);
+      await fillLimits(page, 500, "1 hour");
+      await see(dialog(page), /^burst of 500.* then burst of 20/);
       await save(page);
     });
     await expect({ ada: 500 });
 
     await step(keyPage("ada"), async (page) => {
       await fillLimits(page, 50, "5s");
-      await see(dialog(page), /^This replaces “burst of 500.* The key keeps “burst of 20/);
+      await see(dialog(page), /^burst of 50,.* then burst of 20/);
       await save(page);
     });
     await expect({ ada: 20 });
@@ -110,21 +112,22 @@ test(
     for (const [button, fate] of [
       ["Remove", "ends"],
       ["Remove", "is removed"],
-      ["Edit", "ends"],
+      ["Edit settings", "ends"],
     ] as const) {
       await step(keyPage("ada"), async (page) => {
         const raise = { key: "ada", limits: bucket(60), for: fate === "ends" ? "10s" : "1h" };
         const { id } = await admin().override(raise);
         await page.reload();
-        await press(layer(page, "burst of 60"), button);
-        if (button === "Edit") await page.getByLabel("Ends after").fill("never");
+        await see(page, /^burst of 60/);
+        await press(page, button);
+        if (button !== "Remove") await limitLine(page).getByLabel("Ends after").fill("never");
         if (fate === "is removed") {
-          await see(dialog(page), /^This removes “burst of 60.* The key keeps “burst of 20/);
+          await see(dialog(page), /^burst of 20/);
           await admin().call("DELETE", "/policies/api/overrides", { key: "ada", change: id });
         }
         await expect({ ada: 20 });
         await submit(page);
-        await see(dialog(page), "already gone");
+        await see(dialog(page), /was changed by local .* has no temporary limit/);
       });
       await expect({ ada: 20 });
     }
@@ -145,10 +148,6 @@ test("the downloaded file has a key's block, limits, plan and billing day", SLOW
   await step(keyPage("ada"), async (page) => {
     await press(page, "Block");
     await page.getByLabel("Ends after").fill("never");
-    await see(
-      dialog(page),
-      /keeps “burst of 50.*“plan pro” and “billing day 15”. The block applies first/,
-    );
     await screenshot(page, "operator-block");
     await save(page);
   });
@@ -165,7 +164,7 @@ test("the downloaded file has a key's block, limits, plan and billing day", SLOW
   await step(keyPage("ada"), async (page) => {
     await press(page, "Unblock");
     await save(page);
-    await see(page, /the file's block is lifted/);
+    await see(page, /delete blocked: true from the entry for "ada"/);
     await screenshot(page, "operator-exported");
   });
   await expect({ ada: [50, 20] });
@@ -180,12 +179,12 @@ test("the downloaded file has a key's block, limits, plan and billing day", SLOW
   assert.deepEqual([allowed, plan, billingDay], [true, "pro", 15]);
   assert.deepEqual(
     layers?.map(({ origin }) => origin !== undefined),
-    [false, false, false, true],
+    [true, false, false, false, false],
   );
 
   // The unblock can be removed, and repeated for a block that only the file has.
   await step(keyPage("ada"), async (page) => {
-    await press(layer(page, "block is lifted"), "Remove");
+    await press(setting(page, "Block", "page"), "Remove");
     await save(page);
   });
   await expect({ ada: 0 });
@@ -194,15 +193,6 @@ test("the downloaded file has a key's block, limits, plan and billing day", SLOW
     await save(page);
   });
   await expect({ ada: [50, 20] });
-
-  // A later file blocks the key again.
-  await deploy(yaml.replace(", blocked: true", ""));
-  await eventually(async () => {
-    const lifts = (await admin().changes()).filter(({ kind }) => kind === "lift");
-    assert.match(lifts[0]!.reason, /out of date/);
-  });
-  await deploy(yaml);
-  await expect({ ada: 0 });
 });
 
 test("the blocks of the file stay, and reach the keys with a plan", SLOW, async (t) => {
@@ -214,14 +204,14 @@ test("the blocks of the file stay, and reach the keys with a plan", SLOW, async 
 
   await step(keyPage("mallory"), async (page) => {
     await fillLimits(page, 2);
-    await see(dialog(page), "This key stays blocked");
+    await see(setting(page, "Block"), /^blocked$/);
     await save(page);
     await see(page, /the key stays blocked by the file/);
   });
   await step(keyPage("org7:ada"), async (page) => {
-    await press(page, "Override limits");
-    await page.getByLabel("A plan").check();
-    await see(dialog(page), "It also matches “blocked” of org7:*");
+    await press(page, "Edit settings");
+    await page.getByLabel("Plan").selectOption("pro");
+    await see(setting(page, "Block"), /^blocked$/);
     await save(page);
     await see(page, /the key stays blocked as "org7:\*"/);
   });
@@ -252,7 +242,7 @@ test(
     await expect({ "vip-1": [50, 20], ada: [60, 20] });
 
     await step(keyPage("ada"), async (page) => {
-      await press(layer(page, "plan pro"), "Remove");
+      await press(setting(page, "Plan", "page"), "Remove");
       await save(page);
     });
     await expect({ ada: [60, 2] });

@@ -134,7 +134,7 @@ async function showLargeRequest({ nodes, restartAndOpen }: Pair) {
 
   const page = await restartAndOpen("key?policy=api&key=cy");
   await see(page.locator(".verdict h2"), /^Allowed: .* 38 of 100 left/);
-  await see(page.locator(".verdict .lead"), /1 request was denied .* at a cost of 50/);
+  await see(page.locator(".verdict"), /1 request was denied .* at a cost of 50/);
 }
 
 async function showLockedKeys({ nodes, restartAndOpen }: Pair) {
@@ -169,7 +169,7 @@ async function showFormWords({ nodes, restartAndOpen }: Pair) {
   const page = await restartAndOpen("key?policy=api&key=eve");
   const dialog = page.getByRole("dialog");
 
-  await press(page, "Override limits");
+  await press(page, "Edit settings");
   await dialog.getByLabel("Limit", { exact: true }).fill("200");
   // A colleague on the other node is quicker.
   const limits = [{ name: "quota", algorithm: "calendar-window", limit: 300, per: "year" }];

@@ -1,7 +1,6 @@
 // The dashboard states only what it knows, and its forms explain a rejection in their own words.
 
 import assert from "node:assert/strict";
-import { eventually } from "tidegate-test-support/eventually";
 import { test } from "vitest";
 import { at, createClock, startRecording } from "../../../packages/control/test/history/support.ts";
 import {
@@ -14,6 +13,7 @@ import {
   save,
   screenshot,
   see,
+  setting,
   startNode,
   submit,
   visit,
@@ -75,15 +75,14 @@ test("the override form starts from the key, and names no option of a command", 
   const dialog = page.getByRole("dialog");
 
   await press(page, "Add override");
-  await see(dialog, "Enter a key to see its limits.");
+  await see(dialog, "Enter a key to see its settings.");
   await page.getByLabel("Key, pattern").fill("ada");
-  await page.getByLabel("A plan").check();
-  await eventually(async () => assert.equal(await dialog.locator("select").inputValue(), "pro"));
+  assert.equal(await dialog.getByLabel("Plan").inputValue(), "pro");
 
   // A colleague is quicker.
   const { revision } = await admin<{ revision: number }>(node, "policies");
   await admin(node, "policies/api/overrides", { key: "ada", plan: "small", revision });
-  await page.getByLabel("Ends after").fill("never");
+  await setting(page, "Plan").getByLabel("Ends after").fill("2h");
   await submit(page);
   await see(dialog, "Nothing was saved");
   assert.doesNotMatch(await dialog.innerText(), /revision/);

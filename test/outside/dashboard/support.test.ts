@@ -194,7 +194,7 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
   await page.getByRole("img", { name: "“burst”, burst + refill 10, Sustained rate" }).waitFor();
   await checkAndCapture(page, "key");
 
-  await press(page, "Override limits");
+  await press(page, "Edit settings");
   await page.getByLabel("Capacity").fill("50");
   await checkAndCapture(page, "override");
   await press(page, "Cancel");

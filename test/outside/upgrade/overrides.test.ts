@@ -54,7 +54,8 @@ async function serve(context: TestContext, project: string, store: string) {
       unlimited,
       until,
       plan,
-      limit: limits[0]?.limit,
+      // The former release shows no counts of a blocked key.
+      limit: blocked ? undefined : limits[0]?.limit,
     };
   }
 

@@ -8,6 +8,7 @@
 
 import type { Limit } from "tidegate";
 import { followId, type PolicyIds, readLimitId, readPolicyIds } from "tidegate/internal/options";
+import type { ChangeValue } from "./change.ts";
 import type { PolicyDefinition } from "./definitions.ts";
 import type { Edit, LimitEdit, OptionEdit, OrderEdit, PolicyEdits } from "./policy-edits.ts";
 import { areEqual, asStored, indexOfLimit, type SplitPolicy, split } from "./split-policy.ts";
@@ -132,4 +133,15 @@ function replacementOf({ from, to }: LimitEdit, current: Limit | undefined): Lim
   // If the edit does not rename the limit, a name from a later file stays, because thresholds refer to it.
   const keepsName = from !== undefined && from.name === to.name;
   return [asStored({ ...to, name: keepsName ? current?.name : to.name })];
+}
+
+/** Returns the policy that results from the value of a change; undefined if it edits a policy that does not exist. */
+export function policyAfterChange(
+  value: ChangeValue,
+  inFile: PolicyDefinition | undefined,
+): PolicyDefinition | undefined {
+  // A change of a policy has one of three values: null to return to the file, a whole definition, or edits.
+  if (value === null) return inFile;
+  if (!("edits" in value)) return value as PolicyDefinition;
+  return inFile === undefined ? undefined : applyEdits(inFile, value).definition;
 }

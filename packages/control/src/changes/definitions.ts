@@ -2,13 +2,22 @@
 // policy without its overrides, or an override without its key.
 
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { readBillingDay } from "tidegate/internal/options";
+import { type ChangedOverride, readBillingDay } from "tidegate/internal/options";
 import { toIso, toMs } from "../base/dates.ts";
 
 export type PolicyDefinition = Omit<PolicyOptions, "overrides">;
-export type OverrideDefinition = Omit<OverrideOptions, "key" | "until"> & {
+export type OverrideDefinition = Omit<ChangedOverride, "key" | "until"> & {
   readonly until?: string;
 };
+
+/** The value of one of a key's settings: an override that has only this setting. See OverrideLayer for the flags. */
+export type SettingValue = OverrideDefinition & {
+  readonly blocksAll?: boolean;
+  readonly hidesWritten?: boolean;
+};
+
+/** Values by the name of their cell; see settings.ts. Null empties a cell. */
+export type Cells = Readonly<Record<string, SettingValue | null>>;
 
 /** Returns the definition of a policy. */
 export function definePolicy({ overrides: _, ...definition }: PolicyOptions): PolicyDefinition {
@@ -16,12 +25,13 @@ export function definePolicy({ overrides: _, ...definition }: PolicyOptions): Po
 }
 
 /** Returns the definition of a valid override. */
-export function defineOverride(override: OverrideOptions): OverrideDefinition {
-  const { plan, limits, only, billingDay, unlimited, blocked, until } = override;
+export function defineOverride(override: Omit<ChangedOverride, "key">): OverrideDefinition {
+  const { plan, limits, off, only, billingDay, unlimited, blocked, until } = override;
   // Unset fields are absent, not undefined, because the result is compared with definitions that were read from JSON.
   return {
     ...(plan && { plan }),
     ...(limits && { limits }),
+    ...(off && { off }),
     ...(only && { only }),
     ...(unlimited && { unlimited }),
     ...(blocked && { blocked }),

@@ -28,8 +28,6 @@ export interface FilePolicy {
   readonly overrides: LargeMap<OverrideOptions>;
   /** Equal for policies with the same meaning. */
   readonly digest: string;
-  /** Only in a service's file: when this node loaded this version of the policy, in the order of the log. */
-  readonly loadedAt?: string | undefined;
   /** As the application has compiled it. Its table has the overrides above, and those of setOverride(). */
   readonly code?: CompiledPolicy;
   /** What the application has published. */

@@ -5,25 +5,30 @@
 import { isDeepStrictEqual } from "node:util";
 import { applyEdits } from "./apply-edits.ts";
 import type { Change, ChangeValue } from "./change.ts";
+import type { OverrideDefinition } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy, isFromApplication } from "./file-policies.ts";
-import { partLike } from "./layers.ts";
 import { type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
+import { compete, splitOverride } from "./settings.ts";
 
 /** How a warning calls the place where the policy is written. */
 type Source = "code" | "file";
 
-/** Returns a warning if a change hides a later edit of the file, or edits a limit that is gone. */
+/**
+ * Returns a warning if a change hides a later edit of the file, or edits a limit that is gone.
+ * @param value for a key: the values of the change to examine.
+ */
 export function findConflictWarning(
   change: Change,
   file: FilePolicy | undefined,
+  value: ChangeValue = change.after,
 ): string | undefined {
   const source = isFromApplication(file) ? "code" : "file";
-  if (file !== undefined && isEdits(change.after)) {
-    const { missing, hides } = applyEdits(file.definition, change.after);
+  if (file !== undefined && isEdits(value)) {
+    const { missing, hides } = applyEdits(file.definition, value);
     if (missing.length > 0) return describeMissing(change, { edits: missing }, source);
     return hides ? describeHidden(change, source) : undefined;
   }
-  return hidesLaterEdit(change, definitionIn(file, change.key))
+  return hidesLaterEdit({ ...change, after: value }, definitionIn(file, change.key))
     ? describeHidden(change, source)
     : undefined;
 }
@@ -37,9 +42,12 @@ function hidesLaterEdit({ key, after, fileDigest }: Change, written: ChangeValue
   if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return false;
   if (key === undefined || written === null) return true;
 
-  // A key's block, limits, plan and billing day are independent, so a change hides only the part of its own sort.
-  const part = partLike(written, after);
-  return part !== null && !isDeepStrictEqual(part, after);
+  const changed = splitOverride(after as OverrideDefinition);
+  return splitOverride(written as OverrideDefinition).some(
+    (inFile) =>
+      changed.some((value) => compete(value, inFile)) &&
+      !changed.some((value) => isDeepStrictEqual(value, inFile)),
+  );
 }
 
 function describeMissing(

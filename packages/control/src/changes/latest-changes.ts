@@ -1,59 +1,66 @@
-// An index of the last change of each target: a policy, or the plan, the override or a grant of one key.
+// An index of the changes that still count: the last one of each policy and grant, and those that decide a key's cells.
 
 import { canonicalKey } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
-import { type Change, type ChangeTarget, inOrder } from "./change.ts";
+import { type Change, type ChangeTarget, inOrder, isAboutOverride } from "./change.ts";
 import { weighEffect } from "./heap-use.ts";
+import { addKeyChange } from "./key-changes.ts";
 
 export class LatestChanges {
   /** The heap that the effects of these changes take. Only this class writes it. */
   effectBytes = 0;
-  /** By policy, and then by the name of the target. */
-  readonly #byPolicy = new Map<string, LargeMap<Change>>();
+  /** By policy, and then by the name of the target. A single change has no array, which saves memory. */
+  readonly #byPolicy = new Map<string, LargeMap<Change | readonly Change[]>>();
 
-  get(target: ChangeTarget): Change | undefined {
-    return this.#byPolicy.get(target.policy)?.get(nameOfTarget(target));
+  /** Returns the changes of a target, oldest first. Only the settings of a key can have several. */
+  get(target: ChangeTarget): readonly Change[] {
+    return asList(this.#byPolicy.get(target.policy)?.get(nameOfTarget(target)) ?? []);
   }
 
-  inPolicy(policy: string): Iterable<Change> {
-    return this.#byPolicy.get(policy)?.values() ?? [];
+  /** Returns the last change of each target. */
+  *inPolicy(policy: string): Generator<Change> {
+    for (const changes of this.#byPolicy.get(policy)?.values() ?? []) yield asList(changes).at(-1)!;
   }
 
   policies(): Iterable<string> {
     return this.#byPolicy.keys();
   }
 
-  /** Stores a change, unless its target has a later one. */
+  /** Stores a change, unless later ones have replaced it. */
   offer(change: Change): void {
-    const byTarget = this.#byPolicy.get(change.policy) ?? new LargeMap<Change>();
-    const name = nameOfTarget(change);
-    const last = byTarget.get(name);
-    if (last !== undefined && (last === change || inOrder(change, last) <= 0)) return;
+    const old = this.get(change);
+    if (old.includes(change)) return;
 
-    byTarget.set(name, change);
-    this.#byPolicy.set(change.policy, byTarget);
-    this.effectBytes += weighEffect(change) - (last === undefined ? 0 : weighEffect(last));
+    if (isAboutOverride(change)) this.#set(change, addKeyChange(old, change));
+    else if (old.every((last) => inOrder(change, last) > 0)) this.#set(change, [change]);
   }
 
-  /** Does nothing unless this very change is the last of its target. */
   delete(change: Change): void {
-    const byTarget = this.#byPolicy.get(change.policy);
-    const name = nameOfTarget(change);
-    if (byTarget?.get(name) !== change) return;
+    const old = this.get(change);
+    if (old.includes(change)) this.#set(change, old.toSpliced(old.indexOf(change), 1));
+  }
 
-    byTarget.delete(name);
-    this.effectBytes -= weighEffect(change);
-    if (byTarget.size === 0) this.#byPolicy.delete(change.policy);
+  #set(target: ChangeTarget, changes: readonly Change[]): void {
+    for (const change of this.get(target)) this.effectBytes -= weighEffect(change);
+    for (const change of changes) this.effectBytes += weighEffect(change);
+
+    const byTarget = this.#byPolicy.getOrInsertComputed(target.policy, () => new LargeMap());
+    const name = nameOfTarget(target);
+    if (changes.length === 0) byTarget.delete(name);
+    else byTarget.set(name, changes.length === 1 ? changes[0]! : changes.slice());
+    if (byTarget.size === 0) this.#byPolicy.delete(target.policy);
   }
 }
 
-/** Returns a name that is unique within a policy: "ada" for her plan, "**override ada" for her other override. */
-function nameOfTarget({ kind, key = "", slot, grantId }: ChangeTarget): string {
+function asList(changes: Change | readonly Change[]): readonly Change[] {
+  return "id" in changes ? [changes] : changes;
+}
+
+/** Returns a name that is unique within a policy: "ada" for her settings, "**reset ada" for her reset. */
+function nameOfTarget({ kind, key = "", grantId }: ChangeTarget): string {
   if (kind === "grant") return `**grant ${JSON.stringify([key, grantId])}`;
-  if (slot !== undefined) return `**${kind}-${slot} ${canonicalKey(key)}`;
-  // Most targets are plans, so a plan uses the key itself as its name, which saves a string. Other names start with
+  if (!isAboutOverride({ kind })) return `**${kind} ${canonicalKey(key)}`;
+  // Most targets are settings, so these use the key itself as their name, which saves a string. Other names start with
   // "**" to avoid collisions: only a removal can have such a key.
-  return kind === "plan" && !key.startsWith("**")
-    ? canonicalKey(key)
-    : `**${kind} ${canonicalKey(key)}`;
+  return key.startsWith("**") ? `**settings ${key}` : canonicalKey(key);
 }

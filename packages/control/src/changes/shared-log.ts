@@ -130,26 +130,6 @@ export class SharedLog implements LogReplica {
     });
   }
 
-  /**
-   * Like update(), for changes that must not wait for the end of an outage. If the primary does not take them, they go
-   * into this copy and its file, and a later sync passes them on.
-   */
-  async updateOrKeep(propose: ProposeChanges): Promise<void> {
-    const keep = () =>
-      this.#withPrimary(async () => {
-        await this.#local.add(await inSlices(propose(this.log), this.#options.timers));
-        await this.#local.save();
-      });
-    if (this.failure !== undefined) return keep();
-
-    try {
-      await this.update(propose);
-    } catch (error) {
-      if (!(error instanceof NotStoredError)) throw error;
-      await keep();
-    }
-  }
-
   /** Merges this copy with that in Redis, whichever deployment it belongs to. */
   async copyToPrimary(): Promise<void> {
     const merge = () => this.guard.whileVouchedFor(() => this.#syncPrimary());

@@ -1,9 +1,9 @@
 // Describes policies and overrides in words, for the list of changes and the command line.
 
-import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
+import type { Limit, PolicyOptions } from "tidegate";
 import {
+  type ChangedOverride,
   describeLimit,
-  isDayOnly,
   readLimitId,
   validateLimit,
   writtenLimits,
@@ -26,33 +26,38 @@ export function summarizePolicy({ limits, plans = {}, shadow }: PolicyOptions): 
 
 /** @param policy undefined if it no longer exists. */
 export function summarizeOverride(
-  override: OverrideOptions,
+  override: Omit<ChangedOverride, "key">,
   policyName: string,
   policy: PolicyOptions | undefined,
 ): string {
   const { until, billingDay } = override;
-  const phrases = isDayOnly(override) ? [] : [describeEffect(override, policyName, policy)];
-  if (billingDay !== undefined) phrases.push(`billing day ${billingDay}`);
-  const effect = phrases.join(", ");
+  const effect = [
+    override.blocked === false && "unblocked",
+    describeEffect(override, policyName, policy),
+    ...(override.off ?? []).map((id) => `the limit "${id}" is off`),
+    billingDay && `billing day ${billingDay}`,
+  ]
+    .filter(Boolean)
+    .join(", ");
   return until === undefined ? effect : `${effect} until ${toIso(toMs(until))}`;
 }
 
 /** An override replaces the limits with the same ids. Where it is certain, this also names the limits that stay. */
 function describeEffect(
-  override: OverrideOptions,
+  override: Omit<ChangedOverride, "key">,
   policyName: string,
   policy: PolicyOptions | undefined,
 ): string {
   const { plan, limits, only, unlimited, blocked } = override;
   if (blocked) return "blocked";
   if (unlimited) return "unlimited";
-  // Only a lift has neither limits nor a plan.
-  if (limits === undefined) return plan ? `plan ${plan}` : "the file's block is lifted";
+  if (limits === undefined && plan !== undefined) return `plan ${plan}`;
+  if (limits === undefined) return only === undefined ? "" : `other limits ${only ? "off" : "on"}`;
 
   const summary = summarizeLimits(limits);
   if (only) return `only ${summary}`;
   if (plan !== undefined) return `plan ${plan} with ${summary}`;
-  if (policy === undefined) return summary;
+  if (policy === undefined || override.off) return summary;
   // The limits that stay depend on the plan of each request.
   if (policy.plans !== undefined) return `${summary} (the other limits stay)`;
 

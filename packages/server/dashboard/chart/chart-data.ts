@@ -69,7 +69,7 @@ function listColumns(history: History, lines: Line[], steps: number[]): Column[]
 
   return lines.map((line) => {
     if (line.kind === "limit") return steps.map(() => line.unitsPerStep);
-    return steps.map((step) => (isUnknown(step) ? null : (line.counts[step] ?? 0)));
+    return steps.map((step) => (isUnknown(step) ? null : (line.counts[step] ?? null)));
   });
 }
 

@@ -8,8 +8,8 @@ interface CountLine {
   kind: "counts";
   label: string;
   tone: Tone;
-  /** One for each step. */
-  counts: number[];
+  /** One for each step. Null if it was not recorded. */
+  counts: (number | null)[];
   /** True if other lines include these counts, so that this line may lie on top of one. */
   isSubset?: boolean;
 }
@@ -29,7 +29,9 @@ const OUTCOMES = [
   { name: "shadowDenied", label: "Shadow would deny", tone: "muted", isSubset: true },
 ] as const;
 
-type Point = Partial<Record<(typeof OUTCOMES)[number]["name"], number>>;
+type Point = Partial<Record<(typeof OUTCOMES)[number]["name"], number>> & {
+  isUnrecorded?: boolean | undefined;
+};
 
 /** Adds up the requests of some policies or keys by their outcome. A subset has a line only if it occurs. */
 export function outcomeLines(sources: readonly { points: readonly Point[] }[]): Line[] {
@@ -38,7 +40,9 @@ export function outcomeLines(sources: readonly { points: readonly Point[] }[]): 
 
   const lines = OUTCOMES.map(({ name, label, tone, isSubset }): CountLine => {
     const counts = Array.from({ length: stepCount }, (_, step) =>
-      sources.reduce((sum, { points }) => sum + (points[step]?.[name] ?? 0), 0),
+      sources.some(({ points }) => points[step]?.isUnrecorded)
+        ? null
+        : sources.reduce((sum, { points }) => sum + (points[step]?.[name] ?? 0), 0),
     );
     return { kind: "counts", label, tone, counts, isSubset };
   });

@@ -3,6 +3,7 @@
 import { useRef } from "preact/hooks";
 import { DENIAL_WORDS } from "../../src/base/words.ts";
 import { formatDuration, formatExact, plural } from "../format.ts";
+import type { TrafficReport } from "../traffic-report.ts";
 import { Bar, Card, type Tone } from "./layout.tsx";
 import { Key, KeyLink } from "./links.tsx";
 import { Rows } from "./lists.tsx";
@@ -32,7 +33,7 @@ interface TopKeysProps {
   note?: string | undefined;
   showsPolicies?: boolean;
   /** A hash gets no link, because the page of a key needs the key itself. */
-  isHashed: boolean;
+  report: Pick<TrafficReport, "isHashed" | "isLoading">;
 }
 
 export function TopKeys({
@@ -43,7 +44,7 @@ export function TopKeys({
   totalDenials = 0,
   note,
   showsPolicies = false,
-  isHashed,
+  report: { isHashed, isLoading },
 }: TopKeysProps) {
   const list = useRef<HTMLDivElement>(null);
   const isPaused = Boolean(list.current?.querySelector("li:hover, li:focus-within"));
@@ -51,6 +52,10 @@ export function TopKeys({
 
   const maxCount = visibleEntries[0]?.count ?? 1;
   const unlisted = totalDenials - entries.reduce((sum, { count }) => sum + count, 0);
+  // A key that is listed for its block may be too far down the ranking to have a count.
+  const others = entries.some(({ count }) => count === 0)
+    ? "without a number here"
+    : "that are not listed";
 
   function renderRow(entry: RankingEntry) {
     const { policy, key, count } = entry;
@@ -77,11 +82,13 @@ export function TopKeys({
           items={visibleEntries}
           renderRow={renderRow}
           initialCount={10}
-          emptyText="No keys in this range."
+          emptyText={isLoading ? "Loading…" : "No keys in this range."}
         />
       </div>
       {unlisted > 0 && (
-        <p class="muted">{plural(unlisted, "more denial")} for keys that are not listed.</p>
+        <p class="muted">
+          {plural(unlisted, "more denial")} for keys {others}.
+        </p>
       )}
       {note && <p class="muted">{note}</p>}
     </Card>

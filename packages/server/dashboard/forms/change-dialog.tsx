@@ -132,10 +132,10 @@ function useSubmission(form: ChangeForm, onSaved: (change: ChangeEntry) => void)
 
 function sendChange({ path, method, revision, readBody }: ChangeForm, fields: FormData) {
   const body = {
+    revision,
     ...readBody?.(fields),
     reason: fields.get("reason"),
     author: readText(fields, "author") || undefined,
-    revision,
     keepCounts: method === "PUT" ? !fields.has(DROP_COUNTS_CHECKBOX) : undefined,
   };
   return callApi<ChangeEntry>(path, { method, body });

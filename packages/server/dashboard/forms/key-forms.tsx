@@ -1,12 +1,12 @@
-// The short forms that change a key: block, unblock, reset, and remove its override.
+// The short forms that change a key: block, unblock and reset.
 
 import { markExact } from "tidegate/internal/options";
 import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
-import type { OverrideEntry } from "../../src/node/resources.ts";
+import { readText } from "../components/form-events.ts";
+import { TextField } from "../components/text-field.tsx";
 import type { ChangeForm } from "../service.ts";
 import { ExpiryField, ReachField, readExpiry, readReach } from "./override-fields.tsx";
-import { OverridePreview, sortOf } from "./override-preview.tsx";
-import { asFormKey, describeMatches, type Target, TargetFacts } from "./target.tsx";
+import { AffectedKeys, asFormKey, describeMatches, type Target, TargetFacts } from "./target.tsx";
 
 export function blockForm(target: Target): ChangeForm {
   const { policy, revision } = target;
@@ -20,20 +20,23 @@ export function blockForm(target: Target): ChangeForm {
       <>
         <TargetFacts target={target} />
         <ReachField value={key} />
-        <ExpiryField />
-        <OverridePreview policy={policy} value={key} readChange={() => ({ sorts: ["block"] })} />
+        <ExpiryField name="end" initial="1 hour" />
       </>
     ),
     method: "PUT",
     path: `policies/${policy}/overrides`,
     revision,
-    readBody: (fields) => ({ key: readReach(fields, key), blocked: true, ...readExpiry(fields) }),
+    readBody: (fields) => ({
+      key: readReach(fields, key),
+      blocked: true,
+      ...readExpiry(readText(fields, "end")),
+    }),
   };
 }
 
 /** A key is blocked either by an override, which may be for a pattern, or by its policy after too many requests. */
 export function unblockForm(explanation: Explanation): ChangeForm {
-  const { policy, override, revision } = explanation;
+  const { policy, override, layers, revision } = explanation;
   const request = {
     submitLabel: "Unblock",
     method: "POST",
@@ -43,11 +46,22 @@ export function unblockForm(explanation: Explanation): ChangeForm {
 
   if (override?.blocked) {
     const { key } = override;
+    const isInFile = layers?.some(
+      (layer) => layer.key === key && layer.blocked && !layer.origin && !layer.code,
+    );
+    const hint = "The file blocks this key. To unblock it for good, delete the block there.";
     return {
       ...request,
       title: describeMatches(key) ? "Unblock many keys" : "Unblock a key",
-      content: <AffectedKeys target={{ policy, key, revision }} />,
-      readBody: () => ({ key }),
+      content: (
+        <>
+          <AffectedKeys target={{ policy, key, revision }} />
+          {isInFile && (
+            <TextField label="Unblock for" name="for" required defaultValue="1 day" hint={hint} />
+          )}
+        </>
+      ),
+      readBody: (fields) => ({ key, for: fields.get("for") ?? undefined }),
     };
   }
 
@@ -106,46 +120,4 @@ export function resetForm(explanation: Explanation): ChangeForm {
       previous: fields.has("previous"),
     }),
   };
-}
-
-const REMOVED = {
-  block: "block",
-  lift: "unblock",
-  limits: "override",
-  plan: "plan",
-  day: "billing day",
-};
-
-export function removeOverrideForm(target: Target, override: OverrideEntry): ChangeForm {
-  const change = override.origin?.id;
-
-  return {
-    title: `Remove the ${REMOVED[sortOf(override.topLayer ?? override)]}`,
-    submitLabel: "Remove",
-    content: (
-      <>
-        <AffectedKeys target={target} />
-        <OverridePreview
-          policy={target.policy}
-          value={target.key}
-          readChange={() => ({ sorts: [], change })}
-        />
-      </>
-    ),
-    method: "DELETE",
-    path: `policies/${target.policy}/overrides`,
-    revision: target.revision,
-    readBody: () => ({ key: target.key, change }),
-  };
-}
-
-function AffectedKeys({ target }: { target: Target }) {
-  const matches = describeMatches(target.key);
-
-  return (
-    <>
-      <TargetFacts target={target} />
-      {matches && <p class="notice warn">This affects {matches}.</p>}
-    </>
-  );
 }

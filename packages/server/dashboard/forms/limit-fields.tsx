@@ -15,22 +15,7 @@ import {
 
 const NEW_LIMIT: LimitValues = { algorithm: "fixed-window" };
 
-interface LimitFieldsProps {
-  initial: readonly LimitValues[];
-  /** The limit that denies a key. If there is one, the other initial limits start folded. */
-  exceededIndex?: number | undefined;
-  /** This many limits at the start cannot be removed. */
-  fixedCount?: number;
-  /** For an override, in which a new limit without a name would replace a limit of the policy. */
-  newLimitsNeedName?: boolean;
-}
-
-export function LimitFields({
-  initial,
-  exceededIndex,
-  fixedCount = 0,
-  newLimitsNeedName = false,
-}: LimitFieldsProps) {
+export function LimitFields({ initial }: { initial: readonly LimitValues[] }) {
   const [ids, setIds] = useState([...initial.keys()]);
   const addButton = useRef<HTMLButtonElement>(null);
   const isFull = ids.length >= MAX_LIMITS;
@@ -50,18 +35,11 @@ export function LimitFields({
   }
 
   function renderLimit(id: number) {
-    const isNew = initial[id] === undefined;
-    const isExceeded = id === exceededIndex;
-    const isRemovable = ids.length > 1 && id >= fixedCount;
-
     return (
-      <details class="limit" key={id} open={exceededIndex === undefined || isExceeded || isNew}>
-        <summary>
-          {limitTitle(initial[id], id)} {isExceeded && <span class="badge bad">exceeded</span>}
-        </summary>
-        <input type="hidden" name="limit" value={id} />
-        <SingleLimitFields id={id} initial={initial[id]} needsName={isNew && newLimitsNeedName} />
-        {isRemovable && (
+      <details class="limit" key={id} open>
+        <summary>{limitTitle(initial[id], id)}</summary>
+        <SingleLimitFields id={id} initial={initial[id]} />
+        {ids.length > 1 && (
           <button type="button" onClick={() => removeLimit(id)}>
             Remove
           </button>
@@ -86,23 +64,29 @@ interface SingleLimitFieldsProps {
   id: number;
   /** Undefined for a new limit. */
   initial: LimitValues | undefined;
-  needsName: boolean;
+  /** For the limit of one key. Its name says which limit it replaces, and the billing day is another setting. */
+  isOfKey?: boolean;
 }
 
 /** The required options of a limit, and below them the algorithm and the other options. */
-function SingleLimitFields({ id, initial, needsName }: SingleLimitFieldsProps) {
+export function SingleLimitFields({ id, initial, isOfKey = false }: SingleLimitFieldsProps) {
   const values = initial ?? NEW_LIMIT;
   const [algorithm, setAlgorithm] = useState(values.algorithm);
 
   const options = listOptions(algorithm).map((option) =>
-    needsName && option.name === "name" ? { ...option, required: true } : option,
+    isOfKey && !initial && option.name === "name" ? { ...option, required: true } : option,
   );
-  const renderOption = (option: LimitOption) => (
-    <OptionField key={option.name} id={id} option={option} values={values} />
-  );
+  const fixed = isOfKey ? ["startsOn", initial && "name"] : [];
+  const renderOption = (option: LimitOption) =>
+    fixed.includes(option.name) ? (
+      <input type="hidden" name={fieldName(id, option.name)} value={values[option.name] ?? ""} />
+    ) : (
+      <OptionField key={option.name} id={id} option={option} values={values} />
+    );
 
   return (
     <>
+      <input type="hidden" name="limit" value={id} />
       <div class="fields">{options.filter(({ required }) => required).map(renderOption)}</div>
       <details open={initial === undefined}>
         <summary>More options</summary>

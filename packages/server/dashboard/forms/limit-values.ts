@@ -18,8 +18,6 @@ const INTEGER = /^\d+([,_]\d{3})*$/;
 
 export const fieldName = (id: number, option: string) => `${id}.${option}`;
 
-export const hasLimitFields = (fields: FormData) => fields.has("limit");
-
 export function listOptions(algorithm: Limit["algorithm"]) {
   const rules = Object.entries(ALGORITHMS[algorithm]?.options ?? {});
   return rules.map(([name, rule]) => ({ ...rule, name }));

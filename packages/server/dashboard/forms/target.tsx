@@ -22,6 +22,17 @@ export function TargetFacts({
   return <Facts of={{ Policy: policy, Key: key && <Key value={key} /> }} />;
 }
 
+export function AffectedKeys({ target }: { target: Target }) {
+  const matches = describeMatches(target.key);
+
+  return (
+    <>
+      <TargetFacts target={target} />
+      {matches && <p class="notice warn">This affects {matches}.</p>}
+    </>
+  );
+}
+
 /** Describes the keys that a pattern or an IP range matches. Returns undefined for a single key. */
 export function describeMatches(key: string) {
   if (hasWildcard(key)) return "every key that matches this pattern; * stands for any text";

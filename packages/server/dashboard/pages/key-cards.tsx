@@ -5,16 +5,12 @@ import type { Denial, Explanation } from "../../src/node/reports/explanation-res
 import { FormButton } from "../components/form-button.tsx";
 import { withFields } from "../components/form-events.ts";
 import { Bar, Card, Facts } from "../components/layout.tsx";
-import { Key } from "../components/links.tsx";
 import { Byline } from "../components/origin.tsx";
 import { TextField } from "../components/text-field.tsx";
 import { formatDuration, formatExact, formatTime, withLocalTimes } from "../format.ts";
-import { removeOverrideForm } from "../forms/key-forms.tsx";
-import { editLayerForm } from "../forms/override-form.tsx";
-import { sortOf } from "../forms/override-preview.tsx";
 import { undoForm } from "../forms/undo-form.tsx";
 import { linkTo } from "../routes.ts";
-import { useMayChange, useService } from "../service.ts";
+import { useMayChange } from "../service.ts";
 
 const WRONG_COST = 'Enter a whole number, or the units of this policy, such as {"tokens": 1200}.';
 
@@ -74,7 +70,7 @@ export function ClosedPeriodsCard({ explanation: { closedPeriods } }: CardProps)
 
   const rows = closedPeriods.toReversed().map((period) => {
     const { name, plan, limit, granted, used, periodStart, periodEnd, closedBy } = period;
-    const start = periodStart === undefined ? "An unknown date" : formatTime(periodStart);
+    const start = periodStart === undefined ? "An unknown date" : formatTime(periodStart, "UTC");
     const ofLimit = limit === undefined ? "" : ` of ${formatExact(limit)}`;
     const details = [
       name,
@@ -86,7 +82,7 @@ export function ClosedPeriodsCard({ explanation: { closedPeriods } }: CardProps)
     return (
       <li key={`${name} ${periodStart} ${periodEnd}`}>
         <div class="line">
-          <strong>{`${start} to ${formatTime(periodEnd)}`}</strong>
+          <strong>{`${start} to ${formatTime(periodEnd, "UTC")}`}</strong>
           <span class="number">{`${formatExact(used)}${ofLimit} used`}</span>
         </div>
         <p class="muted">{details.filter(Boolean).join(" · ")}</p>
@@ -95,7 +91,7 @@ export function ClosedPeriodsCard({ explanation: { closedPeriods } }: CardProps)
   });
 
   return (
-    <Card title="Closed periods">
+    <Card title="Closed periods" aside="in UTC, as in the export">
       <ul class="rows">{rows}</ul>
     </Card>
   );
@@ -118,45 +114,6 @@ export function GrantsCard({ explanation: { grants, policy, revision } }: CardPr
           </li>
         ))}
       </ul>
-    </Card>
-  );
-}
-
-export function OverrideCard({ explanation }: CardProps) {
-  const { override, layers = [], policy, revision } = explanation;
-  const mayChange = useMayChange(policy);
-  const policyEntry = useService().policies.find(({ name }) => name === policy);
-  if (layers.length === 0) return undefined;
-
-  const rows = layers.map((layer) => {
-    const { key, origin, summary } = layer;
-    const target = { policy, key, revision };
-    const isEditable = policyEntry !== undefined && !["day", "lift"].includes(sortOf(layer));
-
-    // A layer without an origin is from the configuration file, and can only be removed there.
-    return (
-      <li key={origin?.id ?? `${key} ${summary}`} class="entry">
-        <div>
-          <Key value={key} />
-          <p class="lead">{withLocalTimes(summary)}</p>
-          <Byline origin={origin} code={layer.code} />
-        </div>
-        {mayChange && origin && (
-          <div class="actions">
-            <FormButton form={removeOverrideForm(target, layer)}>Remove</FormButton>
-            {isEditable && (
-              <FormButton form={editLayerForm(policyEntry, target, layer)}>Edit</FormButton>
-            )}
-          </div>
-        )}
-      </li>
-    );
-  });
-
-  return (
-    <Card title="Override">
-      {override && layers.length > 1 && <p>In force: {withLocalTimes(override.summary)}</p>}
-      <ul class="rows">{rows}</ul>
     </Card>
   );
 }

@@ -50,7 +50,8 @@ export function KeyHistory({ explanation }: { explanation: Explanation }) {
     );
   }
 
-  const counts = history.key.points.map(({ units }) => units);
+  const counts = history.key.points.map(({ units, isUnrecorded }) => (isUnrecorded ? null : units));
+  const aside = counts.includes(null) ? `${perStep} · gaps were not recorded` : perStep;
   const unitLines: Line[] = [
     { kind: "counts", label: "Taken", tone: "accent", counts },
     ...tightestLimitLines(explanation, history.stepMs),
@@ -60,10 +61,10 @@ export function KeyHistory({ explanation }: { explanation: Explanation }) {
     <>
       <HistoryRange report={report} />
       <div class="columns">
-        <Card title="Requests" aside={perStep}>
+        <Card title="Requests" aside={aside}>
           <Chart title="Requests" history={history} lines={outcomeLines([history.key])} />
         </Card>
-        <Card title="Units and limit" aside={perStep}>
+        <Card title="Units and limit" aside={aside}>
           <Chart title="Units" history={history} lines={unitLines} />
         </Card>
         {!isLive && <EventsCard report={report} />}

@@ -8,23 +8,18 @@ import { FormButton } from "../components/form-button.tsx";
 import { Loading, PageHead, ProblemNotice, type Tone } from "../components/layout.tsx";
 import { Key, PolicyLink } from "../components/links.tsx";
 import { ReachNotice } from "../components/origin.tsx";
-import { formatTime, plural } from "../format.ts";
+import { formatMinute, formatTime, plural, withLocalTimes } from "../format.ts";
 import { GrantButton } from "../forms/grant-form.tsx";
 import { blockForm } from "../forms/key-forms.tsx";
-import { draftOverride, overrideForm } from "../forms/override-form.tsx";
 import { ReleaseButtons } from "../forms/release-buttons.tsx";
+import { settingsForm } from "../forms/settings-form.tsx";
+import { asFormKey } from "../forms/target.tsx";
 import { useMayChange, useService } from "../service.ts";
 import { currentRange, LIVE_CHART_MINUTES, lastMinutes } from "../time-range.ts";
 import { useResource } from "../use-resource.ts";
-import {
-  ClosedPeriodsCard,
-  DenialCard,
-  GrantsCard,
-  OverrideCard,
-  SourceCard,
-  UsageCard,
-} from "./key-cards.tsx";
+import { ClosedPeriodsCard, DenialCard, GrantsCard, SourceCard, UsageCard } from "./key-cards.tsx";
 import { KeyHistory, useLiveDenials } from "./key-history.tsx";
+import { SettingsCard } from "./settings-card.tsx";
 
 const EXPLAIN_PARAMETERS = ["policy", "key", "cost", "plan"];
 
@@ -56,6 +51,7 @@ export function KeyPage({ query }: { query: URLSearchParams }) {
       <ProblemNotice problem={problem} />
       {codeOrigin?.isRunning === false && <ReachNotice code={codeOrigin} />}
       <Verdict explanation={explanation} />
+      <SettingsCard explanation={explanation} />
       <KeyHistory explanation={explanation} />
       <div class="split">
         <div class="stack">
@@ -63,7 +59,6 @@ export function KeyPage({ query }: { query: URLSearchParams }) {
           <UsageCard explanation={explanation} />
           <ClosedPeriodsCard explanation={explanation} />
           <GrantsCard explanation={explanation} />
-          <OverrideCard explanation={explanation} />
         </div>
         <SourceCard explanation={explanation} rejectedCost={rejectedCost} />
       </div>
@@ -102,7 +97,8 @@ function toExplainQuery(pageQuery: URLSearchParams) {
 }
 
 function ChangeButtons({ explanation }: { explanation: Explanation }) {
-  const mayChange = useMayChange(explanation.policy);
+  const { policy, key, revision } = explanation;
+  const mayChange = useMayChange(policy);
   if (!mayChange) return undefined;
 
   // A block from `blockFor` ends by itself, so an operator may want to add a longer one.
@@ -111,7 +107,9 @@ function ChangeButtons({ explanation }: { explanation: Explanation }) {
   return (
     <>
       <GrantButton explanation={explanation} />
-      <FormButton form={overrideForm(draftOverride(explanation))}>Override limits</FormButton>
+      <FormButton form={settingsForm({ policy, revision, key: asFormKey(key) })}>
+        Edit settings
+      </FormButton>
       {!isBlocked && <FormButton form={blockForm(explanation)}>Block</FormButton>}
     </>
   );
@@ -134,7 +132,7 @@ function findEndOfWait({ allowed, allowedAt, onlyHeld, source }: Explanation) {
 
 /** The next decision, and the recent denials. A key at its limit is allowed one moment and denied the next. */
 function Verdict({ explanation }: { explanation: Explanation }) {
-  const { summary, recent, historyNote, mayHaveNewTerms } = explanation;
+  const { summary, recent, lastDenial, historyNote, mayHaveNewTerms } = explanation;
   const denialSummary = useDenialSummary(explanation);
   const endOfWait = findEndOfWait(explanation);
 
@@ -146,10 +144,15 @@ function Verdict({ explanation }: { explanation: Explanation }) {
           {mayHaveNewTerms ? "Otherwise the" : "The"} wait ends on {formatTime(endOfWait)}.
         </p>
       )}
-      {denialSummary && <p class="lead">{denialSummary}</p>}
+      {lastDenial && (
+        <p class="lead">
+          The last denial was on {formatMinute(lastDenial.at)}. {withLocalTimes(lastDenial.summary)}
+        </p>
+      )}
+      {denialSummary && <p>{denialSummary}</p>}
       {recent && (
         <p>
-          The first denial was on {formatTime(recent.since)}. {recent.remedy}
+          The first denial was on {formatMinute(recent.since)}. {recent.remedy}
         </p>
       )}
       {historyNote && <p>{historyNote}</p>}

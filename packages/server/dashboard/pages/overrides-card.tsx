@@ -1,4 +1,4 @@
-// The overrides on the page of a policy, with the buttons that add, edit and remove them.
+// The overrides on the page of a policy, with the buttons that add and edit them.
 
 import { isMarkedExact, unmarkExact } from "tidegate/internal/options";
 import type { OverrideEntry, OverridePage, PolicyEntry } from "../../src/node/resources.ts";
@@ -8,12 +8,8 @@ import { KeyLink } from "../components/links.tsx";
 import { FilterField, SearchResults, useSearch } from "../components/lists.tsx";
 import { Byline } from "../components/origin.tsx";
 import { withLocalTimes } from "../format.ts";
-import { removeOverrideForm } from "../forms/key-forms.tsx";
-import { editLayerForm, overrideForm } from "../forms/override-form.tsx";
+import { settingsForm } from "../forms/settings-form.tsx";
 import { useMayChange, useService } from "../service.ts";
-
-/** The entry of `baseLimits` for keys without a plan. */
-const NO_PLAN = "";
 
 export function OverridesCard({ policy }: { policy: PolicyEntry }) {
   const service = useService();
@@ -23,8 +19,7 @@ export function OverridesCard({ policy }: { policy: PolicyEntry }) {
   );
 
   const revision = data?.revision ?? service.revision;
-  const limits = policy.baseLimits[NO_PLAN] ?? [];
-  const addForm = overrideForm({ policy: policy.name, revision, limits, baseLimits: limits });
+  const addForm = settingsForm({ policy: policy.name, revision });
 
   const controls = (
     <>
@@ -63,8 +58,7 @@ interface OverrideRowProps {
 function OverrideRow({ policy, override, revision }: OverrideRowProps) {
   const mayChange = useMayChange(policy.name);
   const { key, origin, summary } = override;
-  const target = { policy: policy.name, key, revision };
-  const editForm = editLayerForm(policy, target, override);
+  const editForm = settingsForm({ policy: policy.name, key, revision, mayBeExact: false });
 
   return (
     <li class="entry">
@@ -74,12 +68,7 @@ function OverrideRow({ policy, override, revision }: OverrideRowProps) {
         <p>{withLocalTimes(summary)}</p>
         <Byline origin={origin} />
       </div>
-      {mayChange && (
-        <div class="actions">
-          {origin && <FormButton form={removeOverrideForm(target, override)}>Remove</FormButton>}
-          <FormButton form={editForm}>Edit</FormButton>
-        </div>
-      )}
+      {mayChange && <FormButton form={editForm}>Edit</FormButton>}
     </li>
   );
 }

@@ -112,7 +112,7 @@ function LimitedNow({ report }: { report: TrafficReport }) {
       totalDenials={countDenials(report)}
       note={mayLackKeys ? "More keys may be blocked than are listed." : undefined}
       showsPolicies
-      isHashed={false}
+      report={report}
     />
   );
 }
@@ -126,7 +126,7 @@ function MostDenied({ report }: { report: TrafficReport }) {
       entries={rankDenials(report)}
       totalDenials={countDenials(report)}
       showsPolicies
-      isHashed={report.isHashed}
+      report={report}
     />
   );
 }

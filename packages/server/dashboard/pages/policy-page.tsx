@@ -153,7 +153,6 @@ function sourceOf(policy: PolicyEntry, status: ServiceStatus): PolicySource {
 }
 
 function Rankings({ policy, report }: { policy: string; report: TrafficReport }) {
-  const { isHashed } = report;
   const traffic = report.traffic.find((entry) => entry.policy === policy);
   const shadowDenied = traffic?.shadowDenied ?? 0;
   const toEntries = (keys: readonly RankedKey[] = []) =>
@@ -167,7 +166,7 @@ function Rankings({ policy, report }: { policy: string; report: TrafficReport })
         tone="bad"
         entries={toEntries(traffic?.mostDenied)}
         totalDenials={traffic?.denied}
-        isHashed={isHashed}
+        report={report}
       />
       {shadowDenied > 0 && (
         <TopKeys
@@ -176,7 +175,7 @@ function Rankings({ policy, report }: { policy: string; report: TrafficReport })
           tone="warn"
           entries={toEntries(traffic?.mostShadowDenied)}
           totalDenials={shadowDenied}
-          isHashed={isHashed}
+          report={report}
         />
       )}
       <TopKeys
@@ -184,7 +183,7 @@ function Rankings({ policy, report }: { policy: string; report: TrafficReport })
         unit="units"
         tone="accent"
         entries={toEntries(traffic?.mostUsed)}
-        isHashed={isHashed}
+        report={report}
       />
     </div>
   );

@@ -64,8 +64,16 @@ const keyEntries = {
     v.number(),
     "The cost of the last request that this limit denied, in the unit of the limit.",
   ),
-  since: v.optional(time("In a history, the time of the key's first denial in the range.")),
+  since: v.optional(
+    time("In a history, the start of the ten seconds with the key's first denial in the range."),
+  ),
 };
+
+const lastDenial = v.strictObject({
+  at: time("The start of the ten seconds with the key's last denial in the range."),
+  limitName: text(),
+  cost: about(v.number(), "Its cost, in the unit of that limit."),
+});
 
 export const rankedKey = resource(
   "RankedKey",
@@ -135,7 +143,17 @@ export const history = resource("History", {
   key: optionalOf(
     v.strictObject({
       ...keyEntries,
-      points: listOf(v.strictObject({ at: time(), ...keyCounts }), "One point for each step."),
+      lastDenial: v.optional(lastDenial),
+      points: listOf(
+        v.strictObject({
+          at: time(),
+          ...keyCounts,
+          isUnrecorded: v.optional(
+            flag("True if the key may have had requests that the step did not record."),
+          ),
+        }),
+        "One point for each step.",
+      ),
     }),
     "The history of the key in the query. It is absent if that key was never among the top keys in the " +
       "range.",

@@ -31,9 +31,11 @@ export const policyDefinition = about(section(entriesWithoutOverrides, "{ limits
   description: "A policy as it is written in the configuration file, without its overrides.",
 });
 
-const overrideDefinition = resource("OverrideDefinition", entriesWithoutKey);
+const off = v.exactOptional(listOf(text(), "The ids of the limits that are switched off."));
 
-const origin = resource(
+export const overrideDefinition = resource("OverrideDefinition", { ...entriesWithoutKey, off });
+
+export const origin = resource(
   "Origin",
   {
     id: text(
@@ -164,9 +166,9 @@ export const change = resource("Change", {
   ...origin.entries,
   kind: about(
     v.picklist(CHANGE_KINDS),
-    "What was changed. The kind `plan` is an override that only assigns a plan to a key. A key's plans, " +
-      "billing day, limits and block change independently of each other. The kind `lift` ends a block of " +
-      "the configuration file. The kind `reload` records that a node has applied another configuration file.",
+    "What was changed. The kinds `override`, `plan` and `billing-day` set or remove settings of a key, and are " +
+      "named after the first of these that they have. The kind `lift` ends a block of the configuration file. The " +
+      "kind `reload` records that a node has applied another configuration file.",
   ),
   policy: text("For a reload, `*` stands for the rest of the file, such as `access`."),
   keys: v.optional(keyCounts),
@@ -185,13 +187,6 @@ export const change = resource("Change", {
   afterSummary: v.optional(text("`after` in words. It is absent if there is nothing to show.")),
   undoSummary: v.optional(
     text("If the change can be undone, the limits that would apply afterwards, in words."),
-  ),
-  furtherRevisions: v.optional(
-    listOf(
-      count(),
-      "Only in the answer to an edit that has set several layers, such as limits and a plan: the revisions of " +
-        "its other changes. Each has an undo of its own.",
-    ),
   ),
   undoes: v.optional(text("The id of the change that this one undoes.")),
   undoesRevision: v.optional(
@@ -233,17 +228,8 @@ export const changeList = resource("ChangeList", {
 
 export const overrideEntry = resource("Override", {
   ...overrideEntries,
+  off,
   summary: text(),
-  topLayer: optionalOf(
-    resource("OverrideLayer", overrideEntries),
-    "If this override combines several layers: the one that `origin` has set.",
-  ),
-  pinsPlan: v.optional(
-    flag(
-      "True if version 0.2 has stored `plan` together with the limits of this override. Assigning " +
-        "another plan to the key then has no effect while the override lasts.",
-    ),
-  ),
   origin: v.optional(origin),
   code: codeOrigin,
 });

@@ -68,7 +68,10 @@ test("an override with --only drops the other limits", async (context) => {
   const explanation = await runAdminCommand("explain api c");
 
   assert.match(summary, /: only 50 per 1h\n/);
-  assert.match(explanation, /calls: 50 of 50 left \(50 per 1h\)\n +Override/);
+  assert.match(
+    explanation,
+    /calls: 50 of 50 left \(50 per 1h\)\n +Limit "calls".*\n +Limit "tokens" +off/,
+  );
 });
 
 test("an override may have both a plan and a limit", async (context) => {
@@ -78,7 +81,7 @@ test("an override may have both a plan and a limit", async (context) => {
     `override set api d --plan pro ${CALLS_50_PER_HOUR} --reason r`,
   );
 
-  assert.match(summary, /: 50 per 1h .*; and in #2: plan pro\n.*\n.*undo 1 .* && tidegate undo 2/);
+  assert.match(summary, /: plan pro with 50 per 1h\n.*\n.*undo 1 --reason "..."\n/);
 });
 
 test("policy export has the plans and the overrides", async (context) => {

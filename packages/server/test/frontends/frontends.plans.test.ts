@@ -23,7 +23,10 @@ test("a forward auth endpoint takes the plan from its header, and an upgrade kee
   const { headers } = await askForwardAuth("web", { "x-plan": "pro" });
   assert.match(String(headers["ratelimit-policy"]), /^"calls";q=10;.*"tokens";q=1000;/);
   assert.match(String(headers.ratelimit), /^"calls";r=6;/);
-  assert.match(await runAdminCommand("explain api ann"), /Plan +pro\n.*calls: 6 of 10 left,/s);
+  assert.match(
+    await runAdminCommand("explain api ann"),
+    /calls: 6 of 10 left,.*Plan +pro, from its last request/s,
+  );
 });
 
 test("the id of a denial explains the plan that denied", async (context) => {

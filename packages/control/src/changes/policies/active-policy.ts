@@ -2,12 +2,10 @@
 // policy changes, policy-build.ts creates a new ActivePolicy instead.
 
 import type { Steps } from "../../base/slices.ts";
-import { endOf } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
 import type { ChangeProblems } from "../change-problems.ts";
+import { untilOf } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { overriddenKeys } from "../layers.ts";
-import { graceEndOf } from "../lifts.ts";
 import type { PolicyRules } from "../policy-rules.ts";
 import { applyKeyChanges, type OverrideScope, US_PER_MS } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -22,8 +20,6 @@ export class ActivePolicy implements OverrideScope {
   readonly problems: ChangeProblems;
   #rules: PolicyRules;
   #nextEndMs: number;
-  /** The keys whose removed lift still applies for a grace period; see lifts.ts. */
-  readonly #keysInGrace = new Set<string>();
   readonly #nowMs: () => number;
 
   /** @param scope its policy already has the overrides of the file. */
@@ -63,19 +59,17 @@ export class ActivePolicy implements OverrideScope {
     const nowMs = this.#nowMs();
     for (const key of keys) {
       // A rejected change ends too, and so does its problem.
-      for (const change of applyKeyChanges(this, key, nowMs)) this.#expectEnd(endOf(change));
+      for (const { value } of applyKeyChanges(this, key, nowMs)) this.#expectEnd(untilOf(value));
       for (const { untilUs } of this.policy.overrides.chainOf(key))
         this.#expectEnd(untilUs / US_PER_MS);
-      this.#expectEndOfGrace(key, nowMs);
       yield;
     }
   }
 
-  /** Updates the keys whose override has ended, and those with a problem or a grace period. */
+  /** Updates the keys whose override has ended, and those with a problem. */
   *expire(): Steps {
     const nowMs = this.#nowMs();
-    const keys = [...this.problems.keys(), ...this.#keysInGrace];
-    this.#keysInGrace.clear();
+    const keys = this.problems.keys();
     this.#nextEndMs = Number.POSITIVE_INFINITY;
     for (const { options, untilUs } of this.policy.overrides.entries()) {
       if (untilUs <= US_PER_MS * nowMs) keys.push(options.key);
@@ -105,15 +99,7 @@ export class ActivePolicy implements OverrideScope {
   }
 
   #updateChangedKeys(): Steps {
-    return this.update(overriddenKeys(this.log.latestIn(this.name)));
-  }
-
-  #expectEndOfGrace(key: string, nowMs: number): void {
-    const last = this.log.latest({ kind: "lift", policy: this.name, key });
-    const endMs = last === undefined ? 0 : graceEndOf(last, this.file);
-    if (endMs <= nowMs) return;
-    this.#keysInGrace.add(key);
-    this.#expectEnd(endMs);
+    return this.update(this.log.keysIn(this.name));
   }
 
   #expectEnd(ms: number): void {

@@ -4,6 +4,7 @@
 import type { OverrideOptions } from "tidegate";
 import type { Steps } from "../../base/slices.ts";
 import type { Change } from "../change.ts";
+import { defineOverride } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
 import { findConflictWarning } from "../hidden-edits.ts";
 import { removedIds } from "../policy-edits.ts";
@@ -45,7 +46,7 @@ export function findOverrideWarning(
   { policy, file, rules }: { policy: LivePolicy; file: FilePolicy | undefined; rules: PolicyRules },
 ): string | undefined {
   const { revision, adds: addedOnPurpose } = change;
-  const conflict = findConflictWarning(change, file);
+  const conflict = findConflictWarning(change, file, defineOverride(override));
   if (conflict !== undefined) return conflict;
 
   // A frontend, such as Envoy, builds only keys of certain forms.

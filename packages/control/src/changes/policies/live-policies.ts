@@ -8,13 +8,13 @@
 //   setPublished()   a service, from what applications have published
 //   setCode()        an application, from its own code; copyFromCode() and deleteCode() follow its edits
 
-import type { CoordinationName, OverrideOptions, PolicyOptions } from "tidegate";
-import { unmarkExact, withoutBlock } from "tidegate/internal/options";
+import type { CoordinationName, PolicyOptions } from "tidegate";
+import { type ChangedOverride, unmarkExact } from "tidegate/internal/options";
 import { atOnce, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
 import type { Change, ChangeTarget, ChangeValue } from "../change.ts";
-import { defineOverride, type OverrideDefinition, untilOf } from "../definitions.ts";
+import type { Cells, OverrideDefinition } from "../definitions.ts";
 import {
   definitionIn,
   type FilePolicy,
@@ -24,10 +24,10 @@ import {
   type PublishedPolicy,
 } from "../file-policies.ts";
 import { HeapBudget } from "../heap-budget.ts";
-import { findBlockedEntry, findLift, findSpentLift, type SpentLift } from "../lifts.ts";
 import type { KeyForm, KeyHasher, PolicyRules } from "../policy-rules.ts";
 import type { Problems } from "../problems.ts";
-import { US_PER_MS } from "./key-overrides.ts";
+import { type Cell, splitOverride } from "../settings.ts";
+import { type Trial, tryCells, US_PER_MS } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { type PolicySet, PolicyTable, type PolicyTableOptions } from "./policy-table.ts";
 import { PolicyUpdater, type PolicyUpdaterOptions } from "./policy-updater.ts";
@@ -73,8 +73,6 @@ export class LivePolicies {
   readonly #queue: UpdateQueue;
   /** From the last setPublished(): whether only other nodes have a policy of this name. */
   #isForeign = (_name: string) => false;
-  /** The time of the last setFile(), in the order of the log. */
-  #loadedAt = "";
 
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
@@ -134,41 +132,9 @@ export class LivePolicies {
     return definitionIn(this.#table.fileOf(policy), key);
   }
 
-  /** Like inFile() for a key, but without a block that is lifted. */
-  inFileAfterLift(policy: string, key: string): OverrideDefinition | null {
-    const written = this.inFile(policy, key) as OverrideDefinition | null;
-    if (written === null || this.findLift(policy, key) === undefined) return written;
-
-    const rest = withoutBlock({ key, ...written });
-    return rest === undefined ? null : defineOverride(rest);
-  }
-
-  /** Returns the change that lifts the file's block of a key, if there is one. */
-  findLift(policy: string, key: string): Change | undefined {
-    return findLift(this.#options.log, this.#keyInFile(policy, key), this.#clock.nowMs());
-  }
-
-  /** Returns the value of a change that would lift the file's block of a key; undefined unless that is in force. */
-  proposeLift(policy: string, key: string): OverrideDefinition | undefined {
-    const entry = findBlockedEntry(this.#keyInFile(policy, key));
-    const hasBlock = entry !== undefined && untilOf(entry) > this.#clock.nowMs();
-    if (!hasBlock || this.findLift(policy, key) !== undefined) return undefined;
-
-    const { until } = defineOverride(entry);
-    return { blocked: false, ...(until !== undefined && { until }) };
-  }
-
-  /** Returns the lift of a target's key, if it is spent. */
-  findSpentLift({ policy, key }: ChangeTarget): SpentLift | undefined {
-    if (key === undefined) return undefined;
-    const inFile = this.#keyInFile(policy, key);
-    // A reload that leaves the policy as it was says nothing about its blocks.
-    const loadedAt = inFile.file?.loadedAt ?? this.#loadedAt;
-    return findSpentLift(this.#options.log, inFile, { loadedAt, nowMs: this.#clock.nowMs() });
-  }
-
-  #keyInFile(policy: string, key: string) {
-    return { policy, key, file: this.#table.fileOf(policy) };
+  /** Returns the values that the file has for the settings of a key, also if they have ended. */
+  valuesInFile(policy: string, key: string): OverrideDefinition[] {
+    return splitOverride((this.inFile(policy, key) as OverrideDefinition | null) ?? {});
   }
 
   /** Returns the policies of this node's own file, by name. Later reloads do not change the result. */
@@ -189,13 +155,20 @@ export class LivePolicies {
     return isInUse ? published : { ...published, differs: true };
   }
 
-  /** Returns the changes in force for a policy, or for the plan or the other overrides of a key. */
-  layersOf(target: ChangeTarget): Change[] {
-    return this.#options.log.layersOf(target, this.#clock.nowMs());
+  /** Returns the cells of a key that have a value now, with the present ids of the limits. */
+  cellsOf(policy: string, key: string): Cell[] {
+    const cells = this.#options.log.cellsOf(policy, key, this.#clock.nowMs());
+    return this.byName.get(policy)?.adaptCells(cells) ?? cells;
+  }
+
+  /** Returns a key as it would be after a change. Undefined if the policy does not exist. */
+  tryCells(policy: string, key: string, cells: Cells): Trial | undefined {
+    const build = this.#table.builds.get(policy);
+    return build?.policy && tryCells(build, key, cells, this.#clock.nowMs());
   }
 
   /** Returns the override that the key of an override has now, apart from any block. It may be that of a pattern. */
-  findBelowBlocks(policy: string, key: string): OverrideOptions | undefined {
+  findBelowBlocks(policy: string, key: string): ChangedOverride | undefined {
     const nowUs = US_PER_MS * this.#clock.nowMs();
     return this.byName.get(policy)?.overrides.findBelowBlocks(unmarkExact(key), nowUs)?.options;
   }
@@ -206,9 +179,14 @@ export class LivePolicies {
     return first?.layer?.change as Change | undefined;
   }
 
-  /** See PolicyUpdater.validate(). */
-  validate(target: ChangeTarget, value: ChangeValue): Steps {
-    return this.#updater.validate(target, value);
+  /** See PolicyUpdater.validatePolicy(). */
+  validatePolicy(name: string, value: ChangeValue): Steps {
+    return this.#updater.validatePolicy(name, value);
+  }
+
+  /** @throws TidegateError INVALID_OPTION if the policy or its frontends do not accept this value for a key. */
+  validateValue(policy: string, override: ChangedOverride): void {
+    this.byName.get(policy)?.checkValue(this.#updater.rules, override);
   }
 
   // Updates in slices
@@ -225,7 +203,6 @@ export class LivePolicies {
   async setFile(configuration: PolicyFile, rules: PolicyRules): Promise<string[]> {
     const changed = await this.#queue.run(this.#updater.reload(configuration.policies, rules));
     this.sources = configuration.sources;
-    this.#loadedAt = this.#options.log.nextTime(this.#clock.nowMs());
     return changed ?? [];
   }
 

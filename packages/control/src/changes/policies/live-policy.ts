@@ -4,16 +4,20 @@
 import type { CoordinationName, OnStoreFailure, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
 import {
+  type ChangedOverride,
   type CompiledPolicy,
   type FitsPolicy,
+  followId,
   followLimits,
   type OverrideLayer,
+  setsLimits,
 } from "tidegate/internal/options";
 import type { Steps } from "../../base/slices.ts";
 import type { Change } from "../change.ts";
 import type { PolicyDefinition } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
 import type { PolicyRules } from "../policy-rules.ts";
+import { type Cell, cellsWrittenBy, splitOverride } from "../settings.ts";
 import { freezeOverride } from "./freeze-override.ts";
 import { findUnknownNames, type UnknownName } from "./unknown-names.ts";
 
@@ -69,23 +73,32 @@ export class LivePolicy {
   copyFromCode(file: FilePolicy, key: string): void {
     const written = file.code!.overrides.writtenOf(key);
     const adapted = written.map(({ options }) => this.adaptOverride(options, file));
-    this.setWritten(key, adapted);
-  }
-
-  /** Replaces the overrides of a key that lie below an operator's layers. */
-  setWritten(key: string, overrides: readonly OverrideOptions[]): void {
-    this.#edit(key, () => this.compiled.overrides.set(key, overrides));
+    this.#edit(key, () => this.compiled.overrides.set(key, adapted));
   }
 
   /**
    * Adapts an override to this version. It refers to limits by the ids that they had in its origin, the file or a
    * change, and an id changes with the period or the name of its limit.
    */
-  adaptOverride(
-    override: OverrideOptions,
-    origin: Pick<Change, "ids"> | undefined,
-  ): OverrideOptions {
-    return origin?.ids ? followLimits(override, origin.ids, this.overrides.ids) : override;
+  adaptOverride(override: ChangedOverride, { ids }: Pick<Change, "ids">): ChangedOverride {
+    if (ids === undefined) return override;
+
+    const adapted = followLimits(override, ids, this.overrides.ids);
+    const off = override.off?.flatMap((id) => followId(id, ids, this.overrides.ids));
+    return off ? { ...adapted, off } : adapted;
+  }
+
+  /** The same for cells. They keep their names. Limits that were set with `only` refer to no id of the policy. */
+  adaptCells(cells: readonly Cell[]): Cell[] {
+    return cells.flatMap((cell) => {
+      const { value, change } = cell;
+      if (cell.name === "unreadable") return [];
+      const hasOnly = () => Object.values(cellsWrittenBy(change)).some((other) => other?.only);
+      if (!(value.limits ?? value.off) || hasOnly()) return cell;
+
+      const { key: _, ...adapted } = this.adaptOverride({ key: "", ...value }, change);
+      return splitOverride(adapted as Cell["value"]).map((part) => ({ ...cell, value: part }));
+    });
   }
 
   /** Checks that the frontends can enforce the policy, and the overrides of the file. */
@@ -93,16 +106,21 @@ export class LivePolicy {
     this.#checkFrontendsWith(rules, []);
     for (const override of file?.overrides.values() ?? []) {
       if (override.limits !== undefined) {
-        this.#checkFrontendsWith(rules, [this.adaptOverride(override, file)]);
+        this.#checkFrontendsWith(rules, [this.adaptOverride(override, file!)]);
       }
       yield;
     }
   }
 
   /** Checks that an override fits the policy and its frontends. */
-  checkOverride(rules: PolicyRules, override: OverrideOptions): void {
-    this.compiled.overrides.check(override.key, [override]);
+  checkOverride(rules: PolicyRules, override: ChangedOverride): void {
+    this.compiled.overrides.checkChanged(override);
     if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
+  }
+
+  /** The same for the values of one change. Whether a limit may be off depends on the key's other limits. */
+  checkValue(rules: PolicyRules, { off: _, ...override }: ChangedOverride): void {
+    if (setsLimits(override) || override.billingDay) this.checkOverride(rules, override);
   }
 
   /** Names the limits and units that findUnknown() returns, for messages: 'unit "token"'. */

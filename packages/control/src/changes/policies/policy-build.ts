@@ -3,13 +3,14 @@
 // many overrides can be built in slices.
 
 import type { Steps } from "../../base/slices.ts";
+import { policyAfterChange } from "../apply-edits.ts";
 import { type Change, endOf, isAboutOverride } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
 import { ChangeProblems } from "../change-problems.ts";
-import type { PolicyDefinition } from "../definitions.ts";
+import { defineOverride, type PolicyDefinition, untilOf } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { overrideSetBy, policyAfterChange } from "../layers.ts";
 import type { PolicyRules } from "../policy-rules.ts";
+import { joinCells } from "../settings.ts";
 import { ActivePolicy } from "./active-policy.ts";
 import { findPolicyWarning } from "./change-warnings.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -96,12 +97,13 @@ export function* checkDefinition(
   if (current?.policy === undefined) return;
 
   const nowMs = context.nowMs();
-  for (const change of context.log.latestIn(input.name)) {
-    const isInForce =
-      isAboutOverride(change) && endOf(change) > nowMs && !current.problems.isRejected(change);
-    if (isInForce && change.kind !== "lift") {
-      const override = policy.adaptOverride(overrideSetBy(change), change);
-      policy.checkOverride(input.rules, override);
+  for (const key of context.log.keysIn(input.name)) {
+    for (const { value, change } of joinCells(context.log.cellsOf(input.name, key, nowMs))) {
+      if (current.problems.isRejected(change)) continue;
+      policy.checkValue(
+        input.rules,
+        policy.adaptOverride({ key, ...defineOverride(value) }, change),
+      );
     }
     yield;
   }
@@ -154,10 +156,12 @@ function* buildMissing(
   let orphans = 0;
   let nextEndMs = Number.POSITIVE_INFINITY;
   for (const change of context.log.latestIn(name)) {
-    if (change.key !== undefined && endOf(change) > nowMs) {
-      orphans += 1;
-      nextEndMs = Math.min(nextEndMs, endOf(change));
-    }
+    const { key } = change;
+    const ends = isAboutOverride(change)
+      ? context.log.cellsOf(name, key!, nowMs).map(({ value }) => untilOf(value))
+      : [endOf(change)].filter((endMs) => key !== undefined && endMs > nowMs);
+    if (ends.length > 0) orphans += 1;
+    nextEndMs = Math.min(nextEndMs, ...ends);
     yield;
   }
 

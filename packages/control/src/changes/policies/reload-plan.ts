@@ -68,7 +68,6 @@ function* planPolicy(
   const oldBuild = current.get(name);
   const options = Object.hasOwn(policies, name) ? policies[name] : undefined;
   const { definition, isChanged } = yield* indexAndCompare(
-    context,
     { name, options, old: oldBuild?.file },
     rules,
   );
@@ -96,7 +95,6 @@ function checkRemoval(name: string, { rules, defaultCoordination }: Reload): voi
 
 /** Returns the definition of a policy after the reload, or undefined if it has none, and whether that is a change. */
 function* indexAndCompare(
-  { log, nowMs }: BuildContext,
   { name, options, old }: PolicyVersions,
   { hashers }: PolicyRules,
 ): Steps<{ definition: FilePolicy | undefined; isChanged: boolean }> {
@@ -108,6 +106,5 @@ function* indexAndCompare(
 
   const definition = yield* indexPolicy(name, options, hashers?.get(name));
   const isChanged = wasPublished || definition.digest !== old?.digest;
-  const loadedAt = isChanged ? log.nextTime(nowMs()) : old.loadedAt;
-  return { definition: { ...definition, loadedAt }, isChanged };
+  return { definition, isChanged };
 }

@@ -179,7 +179,7 @@ export class LocalLog {
 
 /** Whether a change is a block, replaces one, or removes something that the log has. */
 function isUrgent(log: ChangeLog, change: Change): boolean {
-  const last = log.latest(change);
+  const last = log.find(change.replaces ?? "") ?? log.latest(change);
   return isBlock(change) || (last?.isSet === true && (!change.isSet || isBlock(last)));
 }
 

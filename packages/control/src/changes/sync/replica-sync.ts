@@ -177,7 +177,7 @@ export class ReplicaSync {
     const { log, local, timers } = this.#context;
     // A reset or an unblock has done its work, and would run again.
     const mayBeMissed = (change: Change) =>
-      isLackingThere(change) && log.latest(change) === change && !isAction(change.kind);
+      isLackingThere(change) && log.isLatest(change) && !isAction(change.kind);
     if (!log.changes.some(mayBeMissed)) return;
 
     const leftAt = await this.#findLastToLeave(peer);

@@ -72,10 +72,9 @@ function describeOmitted(rows: number): string {
  * @param details further lines, each with its line break.
  */
 export function writeSavedChange(change: ChangeEntry, details = ""): string {
-  const commands = [change.revision, ...(change.furtherRevisions ?? [])].map(
-    (revision) => `tidegate undo ${revision} --reason "..."`,
-  );
-  const undo = change.canUndo ? `To undo it: ${commands.join(" && ")}\n` : "";
+  const undo = change.canUndo
+    ? `To undo it: tidegate undo ${change.revision} --reason "..."\n`
+    : "";
   return `Change #${change.revision}: ${writeHeadline(change)}\n${details}${undo}`;
 }
 

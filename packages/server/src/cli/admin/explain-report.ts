@@ -1,29 +1,28 @@
 // Formats the output of `tidegate explain`: why a key is allowed or denied, in one policy or in all.
 
-import { isBlocked } from "tidegate/internal/options";
+import { isBlocked, unmarkExact } from "tidegate/internal/options";
 import { formatDuration, formatNumber, listFirstNames } from "../../base/words.ts";
-import type { Denial, Explanation } from "../../node/reports/explanation-resources.ts";
+import type {
+  Denial,
+  Explanation,
+  Setting,
+  SettingState,
+} from "../../node/reports/explanation-resources.ts";
 import { type TableRow, writeTable } from "../table.ts";
 import { describeOrigin, quote } from "./admin-report.ts";
 
 const POLICY_HINT = "For the limits of one policy: tidegate explain POLICY KEY\n";
 
 export function writeExplanation(explanation: Explanation): string {
-  const { policy, key, plan, override, denial, node, revision, fileHash } = explanation;
-  const { gaps = [], grants = [], historyNote, billingDay } = explanation;
+  const { policy, key, denial, node, revision, fileHash } = explanation;
+  const { gaps = [], grants = [], historyNote } = explanation;
   const hash = explanation.code ? "" : `, policy hash ${fileHash}`;
 
   const table = writeTable([
     ["Key", [`${quote(key)} in ${policy}`]],
     ["History", historyNote === undefined ? gaps : [...gaps, historyNote]],
-    ["Plan", plan === undefined ? [] : [plan]],
-    ["Billing day", billingDay === undefined ? [] : [`${billingDay}`]],
-    ["Limits", describeLimits(explanation)],
-    [
-      "Override",
-      override ? [`${quote(override.key)}: ${override.summary}`, describeOrigin(override)] : [],
-    ],
-    ["Layers", describeLayers(explanation)],
+    ["Counts", describeLimits(explanation)],
+    ...explanation.settings.map((row): TableRow => [row.label, describeSetting(row, explanation)]),
     ["Grants", grants.flatMap((origin) => [origin.summary, describeOrigin({ origin })])],
     ["Denial", denial ? describeDenial(denial) : []],
     ["Node", [`${node}, revision ${revision}${hash}`, explanation.freshness]],
@@ -78,14 +77,17 @@ function toExplanationRow(explanation: Explanation, spellings: readonly string[]
 
 /** Describes the recent denials, if there are any, and the decision for the next request. */
 function describeVerdict(explanation: Explanation): string {
-  const { recent, mayHaveNewTerms, allowedAt, onlyHeld } = explanation;
+  const { recent, lastDenial, mayHaveNewTerms, allowedAt, onlyHeld } = explanation;
   const hasUnstatedWait = mayHaveNewTerms && allowedAt && !onlyHeld;
   const wait = hasUnstatedWait ? ` Otherwise the wait ends at ${allowedAt}.` : "";
   const summary = explanation.summary + wait;
   if (!recent) return summary;
 
   const remedy = recent.remedy ? `\n${recent.remedy}` : "";
-  return `${describeRecent(recent)}${remedy}\n\n${asForecast(summary)}`;
+  const last = lastDenial
+    ? `\nThe last denial was at about ${lastDenial.at}. ${lastDenial.summary}`
+    : "";
+  return `${summary}\n\n${describeRecent(recent)}${remedy}${last}`;
 }
 
 /** The service's summary continues a sentence here, so "At least 5 …" becomes "Since 12:00, at least 5 …". */
@@ -93,21 +95,36 @@ function describeRecent({ since, summary }: NonNullable<Explanation["recent"]>):
   return `Since ${since}, ${summary.replace("At least", "at least")}`;
 }
 
-/** Beside past denials, a bare "Allowed …" would confuse. It becomes "The next request would be allowed …". */
-function asForecast(summary: string): string {
-  return summary.replace(
-    /^(Allowed|Denied)/,
-    (verdict) => `The next request would be ${verdict.toLowerCase()}`,
-  );
+/** Returns no line for a setting that the key does not use. */
+function describeSetting(
+  { now, until, afterwards, changes }: Setting,
+  explanation: Explanation,
+): string[] {
+  if (now.source === "policy" && now.value === undefined && !afterwards && changes.length === 0)
+    return [];
+
+  const describe = (state: SettingState) =>
+    `${state.summary}, ${describeSource(state, explanation)}`;
+  const shownIds = [now.origin?.id, afterwards?.origin?.id];
+  const covered = changes.filter(({ origin }) => !shownIds.includes(origin?.id));
+  return [
+    describe(now),
+    ...(afterwards ? [`until ${until}, and then ${describe(afterwards)}`] : []),
+    ...covered.map(
+      (change) =>
+        `covered: ${change.summary}, ${describeSource({ ...change, source: "change" }, explanation)}`,
+    ),
+  ];
 }
 
-/** A single layer is the override itself. */
-function describeLayers({ layers = [], override }: Explanation): string[] {
-  if (layers.length === 1 && override !== undefined) return [];
-  return layers.flatMap((layer) => [
-    `${quote(layer.key)}: ${layer.summary}`,
-    describeOrigin(layer),
-  ]);
+function describeSource(
+  { source, key, origin }: Pick<SettingState, "source" | "key" | "origin">,
+  { code, key: ownKey }: Explanation,
+): string {
+  if (source === "request") return "from its last request";
+  if (key === undefined) return `from the ${source}`;
+  const pattern = unmarkExact(key) === ownKey ? "" : `for ${quote(key)}, `;
+  return pattern + describeOrigin({ origin, code });
 }
 
 function describeLimits({ limits }: Explanation): string[] {

@@ -2,17 +2,28 @@
 // the log of changes first, so that none happens without a record. The path parameter is the name of the policy.
 
 import type { ResetOptions } from "tidegate";
-import { canonicalKey, countedKey, show, unmarkExact } from "tidegate/internal/options";
+import {
+  canonicalKey,
+  countedKey,
+  requestError,
+  show,
+  unmarkExact,
+} from "tidegate/internal/options";
 import { looksLikePattern, validateReset } from "tidegate/internal/service";
-import { isBlock, runAction } from "tidegate-control";
+import { type Cell, runAction, untilOf } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
-import type { Edit } from "../../node/changes/edits.ts";
+import type { TargetEdit } from "../../node/changes/edits.ts";
+import { writeCells } from "../../node/changes/key-edits.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { Explanation } from "../../node/reports/explanation-resources.ts";
 import type { ChangeEntry, OverrideEntry } from "../../node/resources.ts";
-import { findPolicy, readOverrideKey, requirePermission } from "./admin-call.ts";
+import { findPolicy, readOverrideKey, requirePermission, sharedNowMs } from "./admin-call.ts";
+import { type End, readEnd } from "./edits/read-body.ts";
 import { type EditCall, recordEdit } from "./edits/record-change.ts";
-import { recordRemoval } from "./edits/repeatable-edits.ts";
+import { recordCellRemoval } from "./edits/repeatable-edits.ts";
+
+/** How long an unblock lifts a block of the file, unless it has an end. */
+const DAY_MS = 86_400_000;
 
 export async function reset(
   call: EditCall,
@@ -57,22 +68,30 @@ function summarizeReset(
  * A key can be blocked by an override, by a block in the store, or by both. An override hides the block in the store,
  * so it is removed first, and then the key is read again.
  */
-export async function unblock(call: EditCall, request: { key: string }): Promise<ChangeEntry> {
+export async function unblock(
+  call: EditCall,
+  request: { key: string } & End,
+): Promise<ChangeEntry> {
   authorize(call);
   const key = unmarkExact(request.key);
   const overrideKey = readOverrideKey(call, request.key);
   const before = await readKeyState(call, key);
-  const hasOwnBlock = before.layers?.some(
-    (layer) => layer.blocked && isSameKey(layer, overrideKey),
-  );
-  if (!hasOwnBlock && !before.override?.blocked) return endStoredBlock(call, key, before);
+  const blocks =
+    before.layers?.filter((layer) => isSameKey(layer, overrideKey)).map(({ blocked }) => blocked) ??
+    [];
+  const hasEnd = (request.for ?? request.until) !== undefined;
+  const hasOwnBlock = blocks.includes(true) || (hasEnd && blocks.includes(false));
+  if (!hasOwnBlock && !before.override?.blocked) {
+    if (hasEnd) throw onlyForFile(request);
+    return endStoredBlock(call, key, before);
+  }
 
   requirePermission(needing("admin", call), before.policy);
   if (!hasOwnBlock) {
     const detail = `This key is blocked as ${show(before.override!.key)}; pass that to end the block.`;
     throw new ProblemError("conflict", detail);
   }
-  const removal = await endOwnBlocks(call, overrideKey, before);
+  const removal = await endOwnBlocks(call, { ...request, key: overrideKey }, before);
 
   // The policy may have been removed while the removal was being stored.
   authorize(call);
@@ -94,28 +113,44 @@ function describeBlock({ key, origin, code }: OverrideEntry): string {
   return `the key stays blocked as ${show(key)}, so ${remedy}`;
 }
 
-/** Lifts the file's block of exactly this key or pattern, and removes an operator's. */
+/** Removes an operator's block of exactly this key or pattern, and lifts that of the file for a while. */
 async function endOwnBlocks(
   call: EditCall,
-  key: string,
-  { policy, revision, layers = [] }: Explanation,
+  { key, ...end }: { key: string } & End,
+  { policy, revision, code }: Explanation,
 ): Promise<ChangeEntry> {
+  const { policies } = call.node.control;
+  const nowMs = sharedNowMs(call);
+  const hasEnd = (end.for ?? end.until) !== undefined;
   // Nothing but a block is ended, so the caller need not pass a revision.
   const reviewed = { ...call, by: { ...call.by, revision: call.by.revision ?? revision } };
-  const removeBlock = () =>
-    recordRemoval(reviewed, { kind: "override", policy, key }, ({ after }) => isBlock(after));
+  const selectBlocks = (cells: Cell[]) => cells.filter(({ value }) => value.blocked);
 
-  const value = call.node.control.policies.proposeLift(policy, key);
-  if (value === undefined) return removeBlock();
+  const isInFile =
+    !code &&
+    policies.valuesInFile(policy, key).some((value) => value.blocked && untilOf(value) > nowMs);
+  const isLifted = policies.cellsOf(policy, key).some(({ value }) => value.blocked === false);
+  if (!isInFile || (isLifted && !hasEnd)) {
+    if (hasEnd) throw onlyForFile(end);
+    return recordCellRemoval(reviewed, { kind: "override", policy, key }, selectBlocks);
+  }
 
-  // The removal comes first, because it fails if a colleague has blocked the key anew. Nothing is changed then.
-  const hasChange = layers.some((layer) => layer.blocked && layer.origin && isSameKey(layer, key));
-  const removal = hasChange ? await removeBlock() : undefined;
-  const lift = await recordEdit(reviewed, () => ({ kind: "lift", policy, key, value }));
-  if (removal === undefined) return lift;
+  const value = { blocked: false, ...readEnd(hasEnd ? end : { for: DAY_MS }, nowMs) };
+  const lift = await recordEdit(reviewed, () => {
+    const current = policies.cellsOf(policy, key);
+    const ofBlock = current.filter((cell) => cell.value.blocked !== undefined);
+    return { policy, key, cells: writeCells(current, [value], ofBlock) };
+  });
+  const entry = `the entry for ${show(key)} in policies.${policy}.overrides of the configuration file`;
+  return {
+    ...lift,
+    summary: `${lift.summary}; to end the block for good, delete blocked: true from ${entry}`,
+  };
+}
 
-  const summary = `${lift.summary}; and in #${removal.revision}: the operator's block is removed`;
-  return { ...lift, summary, furtherRevisions: [removal.revision] };
+function onlyForFile(end: End): Error {
+  const field = end.for === undefined ? "until" : "for";
+  return requestError(field, "left out unless the configuration file blocks the key", end[field]);
 }
 
 function endStoredBlock(call: EditCall, key: string, state: Explanation): Promise<ChangeEntry> {
@@ -151,7 +186,7 @@ function readKeyState(call: EditCall, key: string): Promise<Explanation> {
 async function recordAndRun(
   call: EditCall,
   key: string,
-  fields: Omit<Edit, "policy" | "value">,
+  fields: Omit<TargetEdit, "policy" | "value">,
 ): Promise<ChangeEntry> {
   const action = { ...fields, policy: call.pathParameter, key, value: null };
   // The log gets the hash of a long key or a credential, and the limiter the key itself.

@@ -3,7 +3,7 @@
 
 import type { OverrideOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
-import { defineOverride, type LivePolicy, overrideSetBy, splitOverride } from "tidegate-control";
+import { defineOverride, joinCells, type LivePolicy, splitOverride } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { fitsCsv, writeCsvHeader, writeCsvRow } from "../../config/overrides-csv.ts";
 import { writeBlock, writeFlow } from "../../config/write-yaml.ts";
@@ -74,17 +74,14 @@ function* appendPolicy(
   const { name } = policy;
   const source = control.policies.sources?.[name];
 
-  // The overrides are listed twice, because the lines above them depend on their numbers.
-  const { csvRows, temporarilyReplaced } = yield* countOverrides(
-    listLastingOverrides(control, name, nowMs),
-  );
+  // The overrides are listed twice, because the lines above them depend on their number.
+  const csvRows = yield* countCsvRows(listLastingOverrides(control, name, nowMs));
   const usesCsv = csvRows > MAX_PLANS_IN_YAML || source?.overridesFile !== undefined;
 
   output.add(writeBlock({ [name]: policy.definition }, "  "));
   if (usesCsv) output.add(`    overridesFile: ${name}.overrides.csv\n`);
 
-  for (const note of listNotes(control, name, source, temporarilyReplaced))
-    output.add(formatComment(note));
+  for (const note of listNotes(control, name, source)) output.add(formatComment(note));
 
   const belongsInYaml = (override: OverrideOptions) => !usesCsv || !fitsCsv(override);
   yield* appendOverrides(output, policy, listLastingOverrides(control, name, nowMs), belongsInYaml);
@@ -101,7 +98,6 @@ function* listNotes(
   { policies }: Control,
   name: string,
   source: PolicySource | undefined,
-  temporarilyReplaced: number,
 ): Generator<string> {
   const { overridesFile, isImported } = source ?? {};
   const isFromCode = policies.publishedPolicyOf(name) !== undefined;
@@ -111,22 +107,15 @@ function* listNotes(
   }
   if (isFromCode) yield "From the code of an application, which reads no file. Keep its changes.";
   if (isImported) yield "Changed at run time. It replaces the policy of envoy.files or envoy.xds.";
-  if (temporarilyReplaced > 0) {
-    yield `Left out: ${temporarilyReplaced} blocks or limits that temporarily replace a key's override.`;
-  }
 }
 
-/** Counts the overrides that fit into a CSV file, and those that a temporary block or limit replaces now. */
-function* countOverrides(
-  overrides: Iterable<ExportedOverride>,
-): Steps<{ csvRows: number; temporarilyReplaced: number }> {
-  const counts = { csvRows: 0, temporarilyReplaced: 0 };
+function* countCsvRows(overrides: Iterable<ExportedOverride>): Steps<number> {
+  let count = 0;
   for (const override of overrides) {
-    if (fitsCsv(override)) counts.csvRows += 1;
-    if (override.isTemporarilyReplaced) counts.temporarilyReplaced += 1;
+    if (fitsCsv(override)) count += 1;
     yield;
   }
-  return counts;
+  return count;
 }
 
 function* appendOverrides(
@@ -138,9 +127,9 @@ function* appendOverrides(
   let hasHeading = false;
   for (const override of overrides) {
     yield;
-    for (const change of override.leftOut ?? []) {
-      const layer = formatOverride(overrideSetBy(change));
-      output.add(formatComment(`Left out, so keep change #${change.revision}: ${layer}`));
+    for (const { value, change } of joinCells(override.leftOut ?? [])) {
+      const entry = writeFlow({ key: override.key, ...value });
+      output.add(formatComment(`Left out, so keep change #${change.revision}: ${entry}`));
     }
     const isEmpty = splitOverride(defineOverride(override)).length === 0;
     if (isEmpty || !belongsInYaml(override)) continue;

@@ -4,12 +4,12 @@
 import type { Limit, OverrideOptions } from "tidegate";
 import { isPartial, isPattern, readLimitId } from "tidegate/internal/options";
 import {
-  type Change,
+  type Cell,
+  compete,
   defineOverride,
-  isSameSort,
+  groupOf,
+  joinValues,
   type LivePolicy,
-  type OverrideDefinition,
-  overrideSetBy,
   splitOverride,
   untilOf,
 } from "tidegate-control";
@@ -18,10 +18,8 @@ import { overridesAt } from "../../node/reports/pages.ts";
 import { overlapInPart } from "./pattern-overlap.ts";
 
 export type ExportedOverride = OverrideOptions & {
-  /** Set if a temporary block or limit is in force instead of this override. */
-  readonly isTemporarilyReplaced?: true;
-  /** The changes that stay in the log, because the key's entry in a file cannot express them. */
-  readonly leftOut?: readonly Change[];
+  /** The values that stay in the log: the temporary ones, and those that an entry in a file cannot express. */
+  readonly leftOut?: readonly Cell[];
 };
 
 /**
@@ -29,7 +27,7 @@ export type ExportedOverride = OverrideOptions & {
  * plan "pro" that is blocked for an hour is listed with its plan. That block stays in the log of changes.
  */
 export function* listLastingOverrides(
-  { policies, changes }: Control,
+  { policies }: Control,
   name: string,
   nowMs: number,
 ): Generator<ExportedOverride> {
@@ -48,70 +46,51 @@ export function* listLastingOverrides(
 
   for (const override of overridesAt(policy, nowMs)) {
     const { key } = override;
-    const layers = changes.log.allLayersOf(name, key, nowMs);
-    if (layers.length === 0) {
-      yield override;
-      continue;
-    }
-
-    const lasting = combineLasting(policy, override, layers, nowMs);
-    const variesByKey =
-      isPattern(key) && inheritsLimits(policy, key, layers) && overlapsAnother(key);
-    yield variesByKey ? leaveOutLimits(lasting, layers) : lasting;
+    const cells = policies.cellsOf(name, key);
+    yield cells.length === 0
+      ? override
+      : combineLasting(policy, key, cells, { nowMs, overlapsAnother });
   }
-}
-
-/** Whether a key's changes leave its other limits to the next pattern that matches. */
-function inheritsLimits(policy: LivePolicy, key: string, layers: readonly Change[]): boolean {
-  const standing = layers.map(definitionOf).filter(({ until }) => until === undefined);
-  const written = policy.overrides.writtenOf(key).map(({ options }) => options);
-  return (
-    layers.some((layer) => layer.inherits && isPartial(overrideSetBy(layer))) &&
-    !standing.some(({ plan, only, unlimited }) => plan || only || unlimited) &&
-    !written.some(({ plan, limits }) => plan || limits)
-  );
-}
-
-/**
- * A raise of "org7:*" leaves "org7:admin" the plan of "*:admin". In a file, the raise would hide that plan, so it stays
- * in the log.
- */
-function leaveOutLimits(
-  { limits, only, plan, ...rest }: ExportedOverride,
-  layers: readonly Change[],
-): ExportedOverride {
-  const raises = layers.filter((layer) => definitionOf(layer).limits !== undefined);
-  return { ...rest, leftOut: [...new Set([...(rest.leftOut ?? []), ...raises])] };
-}
-
-function definitionOf({ after }: Change): OverrideDefinition {
-  return after as OverrideDefinition;
 }
 
 function combineLasting(
   { overrides }: LivePolicy,
-  inForce: OverrideOptions,
-  layers: readonly Change[],
-  nowMs: number,
+  key: string,
+  cells: readonly Cell[],
+  { nowMs, overlapsAnother }: { nowMs: number; overlapsAnother: (pattern: string) => boolean },
 ): ExportedOverride {
-  const { key } = inForce;
-  const standing = layers.filter((layer) => definitionOf(layer).until === undefined);
-  const remark = standing.length < layers.length && { isTemporarilyReplaced: true as const };
+  const standing = cells.filter(({ value }) => value.until === undefined);
 
   // An entry has one end for all its parts. A temporary one of the file is in no change, so the file must keep it.
   const written = overrides.writtenOf(key)[0]?.options;
   if (written?.until !== undefined && untilOf(written) > nowMs) {
-    const isReplaced = splitOverride(defineOverride(written)).every((part) =>
-      standing.some((layer) => isSameSort(definitionOf(layer), part)),
+    const isReplaced = splitOverride(defineOverride(written)).every((inFile) =>
+      standing.some(({ value }) => compete(value, inFile)),
     );
-    if (!isReplaced) return { ...written, ...remark, leftOut: standing };
+    if (!isReplaced) return { ...written, leftOut: cells };
   }
 
-  const lasting = overrides.standingOf(key);
-  if (lasting !== undefined) return { ...lasting, ...remark };
+  // If a key has nothing but changes with one end, its entry gets that end.
+  const { until } = cells[0]!.value;
+  const hasOneEnd = !written && until && cells.every(({ value }) => value.until === until);
+  const exported = hasOneEnd ? cells : standing;
+  const leftOut = cells.filter((cell) => !exported.includes(cell) || cell.value.off);
+  const { off: _, ...lasting } = overrides.lastingOf(key, hasOneEnd ? until : undefined) ?? { key };
 
-  const last = overrides.lastOf(key) ?? inForce;
-  return overrides.chainOf(key).length > 1 ? { ...last, ...remark } : last;
+  // A raise of "org7:*" leaves "org7:admin" the plan of "*:admin". In a file, it would hide that plan.
+  const own = joinValues([...exported.map(({ value }) => value), defineOverride(written ?? {})]);
+  const inherits =
+    isPartial({ ...own, key, blocked: false }) &&
+    !own.unlimited &&
+    !own.hidesWritten &&
+    !written?.limits;
+  if (!inherits || !isPattern(key) || !overlapsAnother(key)) return { ...lasting, leftOut };
+
+  const { limits, only, plan, ...rest } = lasting;
+  return {
+    ...rest,
+    leftOut: cells.filter((cell) => leftOut.includes(cell) || groupOf(cell.value) === "limits"),
+  };
 }
 
 /**

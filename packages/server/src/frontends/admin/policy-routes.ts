@@ -20,7 +20,7 @@ import {
 } from "./admin-call.ts";
 import { recordOrSuggestFile } from "./edits/file-remedy.ts";
 import type { EditCall } from "./edits/record-change.ts";
-import { recordRemoval } from "./edits/repeatable-edits.ts";
+import { recordPolicyRemoval } from "./edits/repeatable-edits.ts";
 import { exportYaml } from "./export.ts";
 import { policiesQuery } from "./queries.ts";
 
@@ -79,5 +79,5 @@ function rebase(
 export function revertPolicy(call: EditCall): Promise<ChangeEntry> {
   const policy = call.pathParameter;
   requirePermission(call, policy);
-  return recordRemoval(call, { kind: "policy", policy });
+  return recordPolicyRemoval(call, policy);
 }

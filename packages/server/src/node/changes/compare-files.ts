@@ -20,9 +20,7 @@ import {
   type ChangeLog,
   defineOverride,
   editsBetween,
-  endOf,
   type FilePolicy,
-  type OverrideDefinition,
   type PolicyDefinition,
   type PolicyEdits,
   policyAfterChange,
@@ -59,23 +57,12 @@ export function* readRunTimeState(
   nowMs: number,
 ): Steps<RunTimeState> {
   const plans = new Map<string, string>();
-  for (const change of log.latestIn(policy)) {
+  for (const key of log.keysIn(policy)) {
     yield;
-    const { key } = change;
-    if (key === undefined || endOf(change) <= nowMs || !planSetBy(change)) continue;
-
-    // A key may have several layers. A plan that was set together with limits wins over a plain one.
-    const layers = (["override", "plan"] as const).flatMap((kind) =>
-      log.layersOf({ kind, policy, key }, nowMs),
-    );
-    const plan = layers.map(planSetBy).find(Boolean);
+    const plan = log.cellsOf(policy, key, nowMs).find(({ value }) => value.plan)?.value.plan;
     if (plan !== undefined) plans.set(canonicalKey(key), plan);
   }
   return { edit: log.inForce({ kind: "policy", policy }, nowMs)?.after ?? null, plans };
-}
-
-function planSetBy({ after }: Change): string | undefined {
-  return (after as OverrideDefinition | null)?.plan;
 }
 
 /** Returns undefined if the files mean the same, as they do if only the order of their rows differs. */

@@ -1,26 +1,25 @@
 // Warns before a change that gives keys a fresh count. A limit continues the count of its earlier version only if the
 // algorithm and the window stay. Otherwise a key that has used up the old limit gets the whole new one.
 
-import type { Limit, OverrideOptions } from "tidegate";
-import {
-  compileLimits,
-  isPartial,
-  keptCounts,
-  overlay,
-  writtenLimits,
-} from "tidegate/internal/options";
+import type { Limit } from "tidegate";
+import { compileLimits, keptCounts, unmarkExact, writtenLimits } from "tidegate/internal/options";
 import {
   type Change,
+  cellsWrittenBy,
   type LivePolicies,
-  overrideSetBy,
+  type LivePolicy,
   type PolicyDefinition,
   policyAfterChange,
   summarizeLimits,
 } from "tidegate-control";
 
-/** Returns the warning for a new policy, plan or override that is not in force yet, if it needs one. */
-export function warnOfChange(policies: LivePolicies, change: Change): string | undefined {
-  const { kind, policy: name, key, after } = change;
+/** Returns the warning for a change of a policy or a key that is not in force yet, if it needs one. */
+export function warnOfChange(
+  policies: LivePolicies,
+  change: Change,
+  nowMs: number,
+): string | undefined {
+  const { policy: name, key, after } = change;
   const live = policies.byName.get(name);
   if (live === undefined) return undefined;
 
@@ -30,28 +29,14 @@ export function warnOfChange(policies: LivePolicies, change: Change): string | u
     return warnOfPolicy(name, definition, policyAfterChange(after, inFile ?? undefined)!);
   }
 
-  const requested = overrideSetBy(change);
-  const keepsLimits = kind === "billing-day" || kind === "lift";
-  if (requested.blocked || requested.unlimited || keepsLimits) return undefined;
-
-  const current = policies.findBelowBlocks(name, key);
-  const limitsUnder = (override: OverrideOptions | undefined) =>
-    writtenLimits(name, definition, { plan: override?.plan }, override);
-  return describeFresh(
-    findFresh(limitsUnder(current), limitsUnder(applyToOverride(current, requested))),
-  );
-}
-
-/** New limits go on top of the key's override. A new plan goes below the key's own limits, but hides a pattern's. */
-function applyToOverride(
-  current: OverrideOptions | undefined,
-  requested: OverrideOptions,
-): OverrideOptions {
-  if (current === undefined) return requested;
-  if (isPartial(requested)) return overlay(requested, current);
-
-  const keepsLimits = requested.limits === undefined && current.key === requested.key;
-  return keepsLimits ? { ...current, ...requested } : requested;
+  const limitsUnder = (overrides: LivePolicy["overrides"]) => {
+    const override = overrides.findBelowBlocks(unmarkExact(key), 1_000 * nowMs)?.options;
+    return writtenLimits(name, definition, { plan: override?.plan }, override);
+  };
+  const cells = cellsWrittenBy(change);
+  if (Object.values(cells).some((value) => value?.unlimited)) return undefined;
+  const trial = policies.tryCells(name, key, cells)!;
+  return describeFresh(findFresh(limitsUnder(live.overrides), limitsUnder(trial.overrides)));
 }
 
 export function warnOfPolicy(

@@ -5,7 +5,6 @@ import {
   CHANGE_BYTES,
   type Change,
   type ChangeLog,
-  endOf,
   type HeapBudget,
   type LivePolicies,
   OVERRIDE_BYTES,
@@ -97,7 +96,8 @@ function* measureWith(
   { max, nowMs }: { max: Size; nowMs: number },
 ): Steps<Size> {
   const gained = yield* measure(added);
-  const lost = yield* measure(added.flatMap((change) => log.inForce(change, nowMs) ?? []));
+  const replaced = added.flatMap(({ replaces = "" }) => log.find(replaces) ?? []);
+  const lost = yield* measure(replaced, (change) => isInForce(log, change, nowMs));
   const withGrowth = ({ jsonBytes, heapBytes }: Size): Size => ({
     jsonBytes: jsonBytes + gained.jsonBytes - lost.jsonBytes,
     heapBytes: heapBytes + gained.heapBytes - lost.heapBytes,
@@ -110,7 +110,11 @@ function* measureWith(
 }
 
 function measureInForce(log: ChangeLog, nowMs: number): Steps<Size> {
-  return measure(log.changes, (change) => log.latest(change) === change && endOf(change) > nowMs);
+  return measure(log.changes, (change) => isInForce(log, change, nowMs));
+}
+
+function isInForce(log: ChangeLog, change: Change, nowMs: number): boolean {
+  return change.isSet && log.isLatest(change) && log.obsoleteAtMs(change) > nowMs;
 }
 
 function* measure(changes: readonly Change[], isCounted = (_: Change) => true): Steps<Size> {

@@ -6,7 +6,7 @@ import { type Change, type ChangeLog, isAction } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
 import type { ChangeEntry } from "../resources.ts";
 import { subjectOf } from "./change-errors.ts";
-import { canUndo } from "./undo.ts";
+import { findOverwriter, whyNotUndoable } from "./undo.ts";
 
 /**
  * Finds a change by its number, such as "4" or "#4", or by its id.
@@ -52,29 +52,19 @@ function ambiguous(number: number, matches: readonly Change[]): ProblemError {
 
 /** Returns a change as the API shows it. */
 export function showChange(log: ChangeLog, change: Change): ChangeEntry {
-  // These fields are the log's bookkeeping, and not public.
-  const {
-    wasSet,
-    isSet,
-    replaces,
-    fileDigest,
-    adds,
-    ids,
-    blocksAll,
-    inherits,
-    withPlan,
-    graceUntil,
-    slot,
-    limit,
-    previous,
-    transition,
-    ...shown
-  } = change;
-  const latest = log.latest(change) ?? change;
+  // The other fields are the log's bookkeeping, and not public.
+  const { id, revision, at, author, caller, reason, kind, policy, key, keys, grantId } = change;
+  const { before, after, summary, undoes } = change;
   const undone = change.undoes === undefined ? undefined : log.find(change.undoes);
 
   // A later change is in force that did not build on this one, so it came from the other side of a partition.
-  const setsValue = !isAction(change.kind) && change.kind !== "reload";
-  const conflict = setsValue && change !== latest && !log.isReplaced(change);
-  return { ...shown, undoesRevision: undone?.revision, canUndo: canUndo(change, latest), conflict };
+  const setsValue = !isAction(kind) && kind !== "reload";
+  const isOverwritten = !log.isLatest(change) || findOverwriter(log, change) !== undefined;
+  const conflict = setsValue && isOverwritten && !log.isReplaced(change) && at > log.compactedAt;
+  return {
+    ...{ id, revision, at, author, caller, reason, kind, policy, key, keys, grantId },
+    ...{ before, after, summary, undoes, undoesRevision: undone?.revision },
+    canUndo: whyNotUndoable(log, change) === undefined,
+    conflict,
+  };
 }

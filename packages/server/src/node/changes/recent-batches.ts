@@ -82,7 +82,9 @@ export class RecentBatches {
     const isTooOld = at <= log.compactedAt;
     const repeated = isTooOld
       ? []
-      : edits.filter((edit) => this.#wasMissedBy(log.latest(edit), batch));
+      : edits.filter((edit) =>
+          lastChangesOf(log, edit).some((last) => this.#wasMissedBy(last, batch)),
+        );
 
     const changes = yield* toChanges(log, repeated, policies, nowMs);
     return changes.map((change) => ({ ...change, at }));
@@ -92,4 +94,9 @@ export class RecentBatches {
   #wasMissedBy(change: Change | undefined, batch: RecentBatch): boolean {
     return change !== undefined && change.at < batch.at && this.#lateChanges.has(change);
   }
+}
+
+function lastChangesOf(log: ChangeLog, edit: Edit): (Change | undefined)[] {
+  if (!("cells" in edit)) return [log.latest(edit)];
+  return Object.keys(edit.cells).map((name) => log.lastToWrite(edit.policy, edit.key, name));
 }

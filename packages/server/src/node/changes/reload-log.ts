@@ -44,7 +44,7 @@ const CLOSE_TIMEOUT_MS = 1_000;
 /** An entry that is stored later than this states the time of its reload. */
 const LATE_MS = 5_000;
 /** The nodes of a deployment get a new file within this time. */
-export const ROLLOUT_MS = 600_000;
+const ROLLOUT_MS = 600_000;
 
 /** A reload that this node has applied. */
 export interface Reload {

@@ -14,9 +14,8 @@ import {
 import {
   type Change,
   type ChangeLog,
-  endOf,
+  joinCells,
   type LivePolicies,
-  overrideSetBy,
   type PolicyDefinition,
   policyAfterChange,
 } from "tidegate-control";
@@ -55,8 +54,10 @@ function* listSaved(
   policy: string,
   nowMs: number,
 ): Generator<Saved> {
-  for (const change of log.latestIn(policy)) {
-    if (change.ids && endOf(change) > nowMs) yield [overrideSetBy(change), change.ids];
+  for (const key of log.keysIn(policy)) {
+    for (const { value, change } of joinCells(log.cellsOf(policy, key, nowMs))) {
+      if (change.ids) yield [{ key, ...value }, change.ids];
+    }
   }
 
   const file = policies.listFile().get(policy);

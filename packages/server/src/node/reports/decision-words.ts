@@ -71,7 +71,9 @@ export function describeFreshness(
   { gossip }: ServiceNode,
   decision: KeyStatus,
   coordination: CoordinationName,
+  overrideDecides: boolean,
 ): string {
+  if (overrideDecides) return "The override decides; no count is needed.";
   if (!isCounted(decision)) return "The counts are unknown until the store answers.";
   if (decision.source === "fallback") {
     return "Counted by this node alone, because the store is unavailable.";

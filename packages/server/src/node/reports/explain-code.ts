@@ -8,6 +8,7 @@ import type { Explanation } from "./explanation-resources.ts";
 
 const DECISION_FIELDS = [
   "closedPeriods",
+  "lastDenial",
   "allowed",
   "limitName",
   "retryAfterMs",
@@ -40,7 +41,11 @@ export function qualifyForApplication(node: ServiceNode, explanation: Explanatio
     : `No process of ${names} is connected, but blocks and other changes apply as soon as one joins.`;
   const reason = whyDecisionIsUnknown(node, code, explanation);
   if (reason === undefined) {
-    return { ...explanation, freshness: `${explanation.freshness} ${aboutChanges}` };
+    // A block decides without the counts, which this node may be unable to read.
+    const lacksCounts =
+      whyLimitsAreUnknown(code) ?? whyCountsAreUnknown(node, code, explanation.policy);
+    const limits = lacksCounts ? [] : explanation.limits;
+    return { ...explanation, limits, freshness: `${explanation.freshness} ${aboutChanges}` };
   }
 
   const known = withoutDecision(explanation);

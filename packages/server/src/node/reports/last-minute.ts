@@ -44,7 +44,7 @@ export function mergeLastMinute(
     const isHigher = other === undefined || requestsOf(tally) > requestsOf(other);
     // With `history.keys: hashed`, a recorded key can neither be matched with a reported one, nor be looked up.
     if (isHigher && !HASHED_KEY.test(tally.key))
-      keys.set(tally.key, { ...tally, sinceMs: undefined });
+      keys.set(tally.key, { ...tally, sinceMs: undefined, lastMs: undefined });
   }
   return { ...recorded, keys: [...keys.values()] };
 }

@@ -1,13 +1,10 @@
 // The policies in force, as the admin API shows them.
 
-import { isDeepStrictEqual } from "node:util";
-import type { OverrideOptions } from "tidegate";
-import { needsStore, writtenLimits } from "tidegate/internal/options";
+import { type ChangedOverride, needsStore, writtenLimits } from "tidegate/internal/options";
 import {
   type Change,
   defineOverride,
   type LivePolicies,
-  overrideSetBy,
   summarizeEdits,
   summarizeLimits,
   summarizeOverride,
@@ -48,29 +45,24 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
 export function showOverride(
   policies: LivePolicies,
   name: string,
-  override: OverrideOptions,
+  override: ChangedOverride,
   { change }: { change: Change | undefined } = { change: policies.findChange(name, override.key) },
 ): OverrideEntry {
-  const pinsPlan = change?.kind === "override" && change.after !== null && "plan" in change.after;
   const policy = policies.byName.get(name);
-  const definition = defineOverride(override);
-  const layer = change && defineOverride(policy!.adaptOverride(overrideSetBy(change), change));
   return {
     key: override.key,
-    ...definition,
+    ...defineOverride(override),
+    ...(override.blocked === false && { blocked: false }),
     summary:
       summarizeOverride(override, name, policy?.definition) +
       describeUnused(policies, name, override),
-    topLayer:
-      layer && !isDeepStrictEqual(layer, definition) ? { key: override.key, ...layer } : undefined,
-    pinsPlan: pinsPlan ? true : undefined,
     origin: originOf(change),
     code: showCode(policies, name),
   };
 }
 
 /** A limit with an id such as "/1m" has no name of its own, so it is not added if the policy lacks its counterpart. */
-function describeUnused(policies: LivePolicies, policy: string, override: OverrideOptions): string {
+function describeUnused(policies: LivePolicies, policy: string, override: ChangedOverride): string {
   if (override.limits === undefined || policies.findBelowBlocks(policy, override.key)?.only)
     return "";
   const unused = policies.byName
@@ -87,8 +79,9 @@ export function showCode(policies: LivePolicies, name: string): PolicyEntry["cod
   return { applications: [...code.applications], isRunning: code.isRunning };
 }
 
-function originOf(change: Change | undefined): Origin | undefined {
-  if (change === undefined) return undefined;
+export function originOf(change: Change | undefined): Origin | undefined {
+  // A change that is only tried out has no id.
+  if (!change?.id) return undefined;
   const { id, revision, at, author, caller, reason } = change;
   return { id, revision, at, author, caller, reason };
 }

@@ -1,10 +1,13 @@
 // Sums up the denials that a key has had in the history, in numbers and in words, for `explain`.
 // The history was queried for one key of one policy, so `policies` has at most one item.
 
-import type { Cost } from "tidegate";
+import { type Cost, isCounted } from "tidegate";
+import { toIso } from "tidegate-control/base";
 import { formatCost, formatNumber } from "../../base/words.ts";
 import type { History, RankedKey } from "../history-resources.ts";
-import type { RecentDenials } from "./explanation-resources.ts";
+import type { ServiceNode } from "../service-node.ts";
+import type { Explanation, RecentDenials } from "./explanation-resources.ts";
+import type { PolicyRequest } from "./key-limits.ts";
 
 /** A limit of the key as it is now. */
 interface PresentLimit {
@@ -36,10 +39,7 @@ const SPECIAL_CAUSES = new Map(
   }),
 );
 
-/**
- * Returns undefined if the history has no denial of the key.
- * @param limits empty while an override blocks the key.
- */
+/** Returns undefined if the history has no denial of the key. */
 export function recentDenials(
   { key, policies, gaps }: History,
   limits: readonly PresentLimit[],
@@ -58,12 +58,36 @@ export function recentDenials(
   return remedy === undefined ? facts : { ...facts, remedy };
 }
 
+/** Returns the key's last denial, and the decision that the same request would get now. */
+export async function retryLastDenial(
+  { limiter, sharedClock }: ServiceNode,
+  request: PolicyRequest,
+  history: History | undefined,
+  limits: readonly PresentLimit[],
+): Promise<Explanation["lastDenial"]> {
+  const denial = history?.key?.lastDenial;
+  if (denial === undefined) return undefined;
+
+  const cost = deniedCost(denial, limits);
+  const decision = await limiter.peek({ ...request, cost });
+  const { allowed, retryAfterMs, onlyHeld, override } = decision;
+  const allowedAt = retryAfterMs === null ? null : toIso(sharedClock.nowMs() + retryAfterMs);
+
+  let outlook = `must wait until ${allowedAt}`;
+  if (!isCounted(decision) && override === undefined)
+    outlook = "cannot be tried while the counts are unknown";
+  else if (allowed) outlook = "would pass now";
+  else if (onlyHeld) outlook = "must wait for units that are reserved";
+  else if (allowedAt === null) outlook = "would be denied again, and waiting will not help";
+  const summary = `A request with its cost of ${formatCost(cost)} ${outlook}.`;
+  return { at: denial.at, cost, allowed, allowedAt, summary };
+}
+
 /** Returns advice if the cause was not one of the key's current limits, such as a block or an outage. */
 function findRemedy(limitName: string, limits: readonly PresentLimit[]): string | undefined {
   const special = SPECIAL_CAUSES.get(limitName);
   if (special) return special.remedy;
 
-  // While a block leaves the key without limits, we cannot tell whether this one will return.
   const isLimitGone = limits.length > 0 && !limits.some(({ name }) => name === limitName);
   return isLimitGone ? "This limit no longer applies to the key." : undefined;
 }
@@ -88,7 +112,7 @@ function describeDenied(denied: number, { isExact }: { isExact: boolean }): stri
 }
 
 /** The history keeps a cost as a bare number. Its unit is that of the denying limit, or else the first one. */
-export function deniedCost(
+function deniedCost(
   { limitName, cost = 1 }: Pick<RankedKey, "limitName" | "cost">,
   limits: readonly PresentLimit[],
 ): Cost {

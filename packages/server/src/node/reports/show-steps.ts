@@ -13,7 +13,7 @@ import {
   sumOf,
   totalsOf,
 } from "tidegate-control";
-import { mapSteps, type Steps as Pausable } from "tidegate-control/base";
+import { mapSteps, type Steps as Pausable, toIso } from "tidegate-control/base";
 import type { History, PolicyHistory } from "../history-resources.ts";
 import { findMatches } from "./search-keys.ts";
 import { showKey, showTraffic } from "./show-traffic.ts";
@@ -92,7 +92,20 @@ function showKeyHistory(series: Series, times: readonly string[], key: string): 
 
   const points = times.map((at, index) => {
     const { units = 0, allowed = 0, denied = 0, shadowDenied = 0 } = byStep[index] ?? {};
-    return { at, units, allowed, denied, shadowDenied };
+    const isUnrecorded = byStep[index] === undefined && lacksKeys(series[index]);
+    return { at, units, allowed, denied, shadowDenied, isUnrecorded: isUnrecorded || undefined };
   });
-  return { ...showKey(found.reduce(addKeys)), points };
+
+  const total = found.reduce(addKeys);
+  const { denials, lastMs = total.sinceMs } = total;
+  const { limitName, cost } = denials?.last ?? denials ?? {};
+  const lastDenial =
+    limitName && lastMs ? { at: toIso(lastMs), limitName, cost: cost! } : undefined;
+  return { ...showKey(total), lastDenial, points };
+}
+
+/** Whether a step has requests of keys that it does not name. */
+function lacksKeys(tally: PolicyTally | undefined): boolean {
+  const requestsOf = ({ allowed, denied }: KeyTally | PolicyTally) => allowed + denied;
+  return tally !== undefined && sumOf(tally.keys, requestsOf) < requestsOf(tally);
 }

@@ -36,12 +36,19 @@ const OVERRIDE_STEPS: Step[] = [
     output: /^Change #3: override of "a" in api: blocked.*undo 3 /s,
   },
   { line: "override list api", output: /"a": blocked/ },
-  { line: "explain api a", output: /Layers +"a": blocked.*"a": burst of 500/s },
+  {
+    line: "explain api a",
+    output: /Block +blocked, change #3.*burst of 500.* change #2.*until .* and then burst of 100/s,
+  },
   {
     line: "override remove api a --change 3 --reason r",
-    output: /removed; the key keeps #2: burst of 500/,
+    output: /"a" in api: removed\n/,
   },
-  { line: "override remove api a --change 3 --reason r", output: /already gone/, exitCode: 2 },
+  {
+    line: "override remove api a --change 3 --reason r",
+    output: /was changed by ada .* in #4: removed/,
+    exitCode: 2,
+  },
   { line: "override set api a --unlimited --for 1h --reason r --revision 4", output: /unlimited/ },
   { line: "override remove api a --reason r", output: /removed/ },
   {

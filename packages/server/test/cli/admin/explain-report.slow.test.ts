@@ -11,27 +11,28 @@ import { AROUND_THREE, start, YEARLY } from "./reports-support.ts";
 
 process.env.TZ = "UTC";
 
-test("explain leads with the real denials, although a request of cost 1 would pass", async (context) => {
+test("explain leads with what is left, and then says whether the last denied request would pass", async (context) => {
   const { outputOf, send, jump } = await start(context);
   await send("a", { times: 6, cost: 5 });
   jump(at("09:00"));
 
-  const [facts, lineAfterFacts, prediction] = (
+  const [headline, , facts, last, lineAfterFacts] = (
     await outputOf(`explain api a ${AROUND_THREE}`)
   ).split("\n");
 
+  assert.equal(headline, 'Allowed: the limit "yearly" has 2 of 12 left.');
   assert.equal(
     facts,
     'Since 2027-02-02T03:00:00Z, 4 requests were denied by the limit "yearly", at a cost of 5.',
   );
+  assert.match(
+    last!,
+    /^The last denial was at about 2027-02-02T03:00.* cost of 5 must wait until 2028-/,
+  );
   assert.equal(lineAfterFacts, "", "no higher limit is proposed");
   assert.match(
-    prediction!,
-    /^The next request would be denied: .* 2 of 12 left, and the request costs 5/,
-  );
-  assert.match(
-    await outputOf(`explain api a ${AROUND_THREE} --cost 1`),
-    /The next request would be allowed/,
+    await outputOf(`explain api a ${AROUND_THREE} --cost 5`),
+    /^Denied: .* the request costs 5/,
   );
   assert.match(await outputOf(`explain api a --from ${at("08:00")}`), /^Allowed/);
 });
@@ -41,10 +42,10 @@ test("explain looks at the last 15 minutes by the clock of the service", async (
   await send("a", { times: 1, cost: 13 });
 
   jump(at("03:14"));
-  assert.match(await outputOf("explain api a"), /^Since /);
+  assert.match(await outputOf("explain api a"), /\nSince /);
 
   jump(at("03:16"));
-  assert.match(await outputOf("explain api a"), /^Allowed/);
+  assert.doesNotMatch(await outputOf("explain api a"), /Since /);
 });
 
 test("denials of a blocked key come with the way to lift the block", async (context) => {
@@ -54,7 +55,7 @@ test("denials of a blocked key come with the way to lift the block", async (cont
 
   assert.match(
     await outputOf(`explain api bad ${AROUND_THREE}`),
-    /2 requests were denied because the key was blocked.\n.*unblock it.\n\n/,
+    /2 requests were denied because the key was blocked.\n.*unblock it.\n.*\n\n.*\n +Counts +yearly: 12 of 12 left/,
   );
 });
 
@@ -87,7 +88,7 @@ test("explain without a policy looks at all of them", async (context) => {
   assert.match(text, /^The key "my_tgd_key" in all policies:\n/);
   assert.match(
     text,
-    /\n +api +Since .*, 1 request was denied.*\n +The next request would be denied/,
+    /\n +api +Allowed: .*\n +Since .*, 1 request was denied.*\n.* cost of 5 must wait until/,
   );
   assert.match(text, /\n +login +Denied: an override blocks the key/);
   assert.match(text, /\nNo counts for this exact key: quiet\.\n/);
@@ -111,6 +112,10 @@ test("denials for several reasons are not all blamed on one", async (context) =>
   assert.match(
     await outputOf(`top ${AROUND_THREE}`),
     /User local changed a in api: blocked \(#1\)/,
+  );
+  assert.match(
+    await outputOf(`explain api a ${AROUND_THREE}`),
+    /The last denial .* its cost of 1 /,
   );
 });
 
@@ -141,8 +146,8 @@ test("a cost by unit is that of the limit that denied, and use is counted in one
     large.recent!.summary,
     '3 requests were denied by the limit "budget", at a cost of 500 tokens.',
   );
-  assert.deepEqual(large.cost, { tokens: 500 });
-  assert.equal(large.limitName, "budget");
+  assert.partialDeepStrictEqual(large.lastDenial, { cost: { tokens: 500 }, allowed: false });
+  assert.equal(large.recent!.limitName, "budget");
   const hasWindowMs = large.limits.map(({ name, windowMs }) => ({
     [name]: windowMs !== undefined,
   }));

@@ -36,7 +36,7 @@ test("a day, a plan and a block are set and removed on their own", async (t) => 
   assert.equal(await read(), "10 from 15");
   await run("override set api ada --plan pro --reason test");
   assert.equal(await read(), "1000 from 15");
-  assert.match(await run("explain api ada"), /Billing day +15\n.*from day 15/);
+  assert.match(await run("explain api ada"), /Billing day +15, change #1.*\n.*from day 15/);
 
   await run("block api ada --reason test");
   assert.equal(await read(), "1000 from 15");
@@ -50,18 +50,18 @@ test("a day, a plan and a block are set and removed on their own", async (t) => 
   assert.equal(await read(), "10 from 15");
 });
 
-test("one request may set both, as two changes", async (t) => {
+test("one request may set both, as one change", async (t) => {
   const { run, read } = await start(t);
   await run("override set api ada --plan pro --billing-day 03-20 --reason test");
   assert.equal(await read(), "1000 from 20");
   await run("undo 1 --reason test");
-  assert.equal(await read(), "10 from 20");
+  assert.equal(await read(), "10 from 1");
 });
 
 test("a sync keeps the day unless it has one, and a removal ends both", async (t) => {
   const { sync, read } = await start(t);
   const item = { key: "ada", plan: "pro", billingDay: 15 };
-  assert.equal((await sync({ set: [item] })).changed, 2);
+  assert.equal((await sync({ set: [item] })).changed, 1);
   assert.equal((await sync({ set: [{ ...item, billingDay: "15" }] })).changed, 0);
 
   await sync({ set: [{ key: "ada", plan: "team" }] });

@@ -62,11 +62,16 @@ test("a change never replaces one that its author has not seen", async (context)
     node.override({ key: "a", unlimited: true, revision: 9 }),
     /409 revision must/,
   );
-  await assert.rejects(node.override({ key: "a", blocked: true, revision: 0 }), /409 .* by ada/);
+  await assert.rejects(
+    node.override({ key: "a", limits: bucket(8), revision: 0 }),
+    /409 .* by ada/,
+  );
 
   await node.override({ key: "a", unlimited: true, revision: first.revision });
   await assert.rejects(node.undo(first), /409 .* in #2: .* Undo that change first/);
   await node.override({ key: "b", unlimited: true, revision: 0 });
+  // A block is another setting, and replaces nothing.
+  await node.override({ key: "a", blocked: true, revision: 0 });
 });
 
 test("a policy can be added, replaced and reverted, and keeps its overrides", async (context) => {

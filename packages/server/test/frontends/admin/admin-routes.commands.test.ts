@@ -39,7 +39,7 @@ test("override set keeps the billing day, and both commands accept the name that
     {
       key: "a",
       options: "per=month --plan pro",
-      expected: /api: 5 per month from day 15 in Asia.Seoul.*plan pro/,
+      expected: /api: plan pro with 5 per month from day 15 in Asia.Seoul/,
     },
     { key: "b", options: "per=month", expected: /api: 5 per month from day 15 in UTC/ },
     { key: "c", options: "name=api-month,startsOn=", expected: /api: 5 per month in Asia.Tokyo/ },
@@ -157,7 +157,7 @@ test("override set completes a limit from the pattern that applies, and not from
   assert.deepEqual(await limits(), [500]);
 
   const { stderr } = await cli("override remove api ada --reason r");
-  assert.match(stderr, /several layers:\n.*#2: burst of 500.*\n.*#3: burst of 50,.*\n.*--change/);
+  assert.match(stderr, /several changes:\n.*#2: burst of 500.*\n.*#3: burst of 50,.*\n.*--change/);
   await cli("override remove api ada --reason r --change 2");
   assert.deepEqual(await limits(), [50]);
 });

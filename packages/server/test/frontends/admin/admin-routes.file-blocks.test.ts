@@ -1,6 +1,7 @@
 // Only an unblock lifts a block in the configuration file. A blocked key has the limit 0.
 
 import assert from "node:assert/strict";
+import { eventually } from "tidegate-test-support/eventually";
 import { describe, type TestContext, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
@@ -61,7 +62,10 @@ describe("an unblock of a key that the file blocks", () => {
     assert.equal(node.lift.undoSummary, "blocked");
     const { layers } = await node.explain({ policy: "api", key: "a" });
     assert.partialDeepStrictEqual(layers, [{ blocked: false, origin: { id: node.lift.id } }]);
-    assert.doesNotMatch(await node.call<string>("GET", "/policies?format=yaml"), /key: a/);
+    assert.match(
+      await node.call<string>("GET", "/policies?format=yaml"),
+      /keep change #1: . key: a, until: .*, blocked: false.*- . key: a, blocked: true }/s,
+    );
 
     await node.undo(node.lift);
     assert.equal(await node.limitOf("a"), 0);
@@ -81,7 +85,7 @@ describe("an unblock of a key that the file blocks", () => {
     assert.deepEqual([await node.limitOf("a"), await node.limitOf("ab")], [5, 1]);
   });
 
-  test("outlasts other edits of the file and the policy, and a temporary block", async (context) => {
+  test("outlasts other edits of the file and the policy, and yields to a new block", async (context) => {
     const node = await startAndUnblock(context);
     await node.deploy({ ...BLOCKED, plan: "team" }, { key: "b", blocked: true });
     await node.call("PUT", "/policies/api", { definition: { ...withPlans, limits: bucket(2) } });
@@ -89,28 +93,40 @@ describe("an unblock of a key that the file blocks", () => {
 
     await node.override({ key: "a", blocked: true, for: "1h" });
     assert.equal(await node.limitOf("a"), 0);
-    assert.equal((await node.unblock()).summary, "removed");
+    assert.match((await node.unblock()).summary, /^unblocked until/);
     assert.equal(await node.limitOf("a"), 9);
     assert.deepEqual((await node.status()).nodes[0]!.problems, []);
   });
 
-  test("does not lift a block with another end", async (context) => {
+  test("lasts a day whatever the file says meanwhile, and names the entry to delete", async (context) => {
     const node = await startAndUnblock(context);
-    await node.deploy({ ...BLOCKED, until: "2099-01-01T00:00:00Z" });
-    assert.equal(await node.limitOf("a"), 0);
+    assert.match(
+      node.lift.summary,
+      /delete blocked: true from the entry for "a" in policies.api.overrides/,
+    );
 
-    await node.unblock();
+    await node.deploy();
+    await node.deploy(BLOCKED);
+    node.timers.advance(86_399_000);
     assert.equal(await node.limitOf("a"), 5);
+
+    node.timers.advance(2_000);
+    await eventually(async () => assert.equal(await node.limitOf("a"), 0));
   });
 
-  test("does not lift the same block in a later file", async (context) => {
+  test("can get another end, which no other unblock accepts", async (context) => {
     const node = await startAndUnblock(context);
-    await node.deploy({ key: "a", plan: "pro" });
-    await node.deploy(BLOCKED);
-    assert.equal(await node.limitOf("a"), 0);
+    const unblock = (key: string) => node.call("POST", "/policies/api/unblock", { key, for: "1m" });
+    await node.override({ key: "b", blocked: true });
 
-    await node.unblock();
-    assert.equal(await node.limitOf("a"), 5);
+    await unblock("a");
+    await assert.rejects(
+      unblock("b"),
+      /400 for must be left out unless the configuration file blocks/,
+    );
+
+    node.timers.advance(61_000);
+    await eventually(async () => assert.equal(await node.limitOf("a"), 0));
   });
 
   test("ends with a new standing block, which an export would move into the file", async (context) => {
@@ -120,7 +136,5 @@ describe("an unblock of a key that the file blocks", () => {
 
     await node.call("DELETE", "/policies/api/overrides", { key: "a" });
     assert.equal(await node.limitOf("a"), 0);
-    const lifts = (await node.changes()).filter(({ kind }) => kind === "lift");
-    assert.equal(lifts[0]!.reason, "the unblock is out of date");
   });
 });

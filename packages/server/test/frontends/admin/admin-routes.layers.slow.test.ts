@@ -100,7 +100,7 @@ describe("a temporary change", () => {
 
     await assert.rejects(
       node.remove(),
-      /409 .* several layers:\n.*#4: burst of 60.*\n.*#1: burst of 20/,
+      /409 .* several changes:\n.*#4: burst of 60.*\n.*#1: burst of 20/,
     );
     const removal = await node.remove({ change: id });
     assert.match(removal.summary, /^removed; the key keeps #1: burst of 20/);
@@ -111,7 +111,7 @@ describe("a temporary change", () => {
   });
 
   for (const fate of ["has ended", "was removed", "was replaced"]) {
-    test(`is already gone for an edit or a removal that names it, if it ${fate}`, async (context) => {
+    test(`fails an edit or a removal that names it, and says why, if it ${fate}`, async (context) => {
       const node = await startWithKey(context);
       await node.set({ limits: bucket(20) });
       const { id, revision } = await node.set({ limits: bucket(50), for: "1m" });
@@ -122,8 +122,10 @@ describe("a temporary change", () => {
       else if (fate === "was removed") await remove(`${revision}`);
       else await node.set({ limits: bucket(60), for: "1m", revision });
 
-      await assert.rejects(remove(id), /404 .* already gone/);
-      await assert.rejects(node.set({ limits: bucket(70), change: id }), /404 .* already gone/);
+      const cause =
+        fate === "has ended" ? /404 .* not in force/ : /404 .* changed by local .* in #3: /;
+      await assert.rejects(remove(id), cause);
+      await assert.rejects(node.set({ limits: bucket(70), change: id }), cause);
       assert.equal(await node.limitOf("a"), fate === "was replaced" ? 60 : 20);
     });
   }
@@ -134,7 +136,7 @@ describe("an edit that names its layer", () => {
     const node = await startWithKey(context);
     const { revision } = await node.set({ limits: bucket(20) });
 
-    await assert.rejects(node.set({ plan: "pro", change: `${revision}` }), /400 .* another sort/);
+    await assert.rejects(node.set({ plan: "pro", change: `${revision}` }), /400 .* other settings/);
     await node.set({ limits: bucket(30), for: "1m", change: `${revision}` });
 
     assert.equal(await node.limitOf("a"), 30);
@@ -175,7 +177,7 @@ describe("a plan together with limits", () => {
       const until = new Date(Date.parse(node.timers.timestamp()) + 60_000).toISOString();
       await send(node, { plan: "pro", limits: bucket(20), until });
 
-      await assert.rejects(node.remove({ plan: true }), /409 .* several layers/);
+      await assert.rejects(node.remove({ plan: true }), /409 .* several changes/);
       await node.expectAfter(61_000, 5);
     });
 
@@ -211,7 +213,7 @@ describe("a plan together with limits", () => {
     const node = await startWithKey(context);
     const item = { key: "a", plan: "pro", limits: bucket(20) };
 
-    assert.equal((await node.batch({ set: [item] })).changed, 2);
+    assert.equal((await node.batch({ set: [item] })).changed, 1);
     assert.equal((await node.batch({ set: [item] })).changed, 0);
     await node.batch({ set: [{ ...item, until: "2020-01-01T00:00:00Z" }] });
 
@@ -229,7 +231,7 @@ test("explain lists every layer with its source, and a removal can name a covere
   const { layers } = await node.explain({ policy: "api", key: "a" });
   assert.deepEqual(
     layers!.map(({ key, origin }) => `${key} ${origin?.revision ?? "file"}`),
-    ["a 5", "a 4", "a 3", "a 1", "a 2", "a* file"],
+    ["a 4", "a 3", "a 2", "a 1", "a 1", "a* file"],
   );
 
   await node.call("DELETE", "/policies/api/overrides", { key: "a", change: standing.id });

@@ -53,6 +53,17 @@ const CALLS: readonly Call[] = [
   { method: "PATCH", route: "/policies/{policy}/overrides", body: {} },
   { method: "PUT", route: "/policies/{policy}/overrides", body: { key: "a", blocked: true } },
   { method: "DELETE", route: "/policies/{policy}/overrides", body: { key: "a" } },
+  {
+    method: "PUT",
+    route: "/policies/{policy}/settings",
+    body: { key: "c", set: [{ unlimited: true }] },
+  },
+  {
+    method: "POST",
+    route: "/policies/{policy}/settings/preview",
+    body: { key: "a", reason: undefined },
+    onlyReads: true,
+  },
   { method: "GET", route: "/policies/{policy}/keys" },
   {
     method: "POST",

@@ -33,7 +33,10 @@ describe("an upgrade during a block", () => {
       /plan team, but only after the other override/,
     );
     const yaml = await node.call<string>("GET", "/policies?format=yaml");
-    assert.match(yaml, /# Left out: 1 .*key: a, plan: team/s);
+    assert.match(
+      yaml,
+      /# Left out, so keep change #3: . key: a, blocked: true, until.*key: a, plan: team/s,
+    );
     assert.match(yaml, /key: b, plan: pro, blocked: true/);
   });
 
@@ -251,8 +254,11 @@ describe("a deployed export", () => {
       plan: "pro",
       billingDay: 15,
     });
-    assert.match(await exportOf(empty), /key: a, plan: pro, .*capacity: 20.*billingDay: 15/);
-    assert.doesNotMatch(await exportOf(empty), /blocked/);
+    assert.match(
+      await exportOf(empty),
+      /key: a, plan: pro, .*capacity: 20.*blocked: true, billingDay: 15/,
+    );
+    assert.match(await exportOf(empty), /keep change #2: . key: a, until: .*, blocked: false/);
   });
 
   test("leaves a key on its plan after an unblock", async (context) => {
@@ -262,9 +268,9 @@ describe("a deployed export", () => {
 
     const { summary } = await node.call("POST", "/policies/api/unblock", { key: "a" });
 
-    assert.match(summary, /^the file's block is lifted; and in #\d+: the operator's block/);
+    assert.match(summary, /^unblocked until .* delete blocked: true from the entry for "a"/);
     assert.partialDeepStrictEqual(await node.check("a"), { allowed: true, limit: 5 });
-    assert.match(await exportOf(node), /key: a, plan: pro }/);
+    assert.match(await exportOf(node), /key: a, plan: pro, blocked: true }/);
   });
 
   test("has the limits that a raise takes from a pattern", async (context) => {
@@ -338,7 +344,7 @@ describe("a deployed export", () => {
   });
 });
 
-test("the export keeps a block of the file, and omits a plan that ends during a block", async (context) => {
+test("the export keeps a block of the file, and names each temporary change that it leaves out", async (context) => {
   const node = await start(context, { overrides: [{ key: "a", blocked: true }] });
   await node.override({ key: "a", unlimited: true, for: "1h" });
   const { revision } = await node.override({ key: "b", plan: "pro", for: "1m" });
@@ -346,7 +352,7 @@ test("the export keeps a block of the file, and omits a plan that ends during a 
 
   assert.match(
     await node.call<string>("GET", "/policies?format=yaml"),
-    /key: a, blocked.*\n.*key: b, blocked/,
+    /#1: . key: a, unlimited.*- . key: a, blocked.*#3: . key: b, blocked.*#2: . key: b, plan: pro[^\n]*\n$/s,
   );
 });
 

@@ -12,16 +12,16 @@ function start(t: TestContext) {
   return startNode(t, { policies: { api } });
 }
 
-test("an undo names the layer that returns", async (t) => {
+test("an undo names the override that returns", async (t) => {
   const node = await start(t);
   let revision = 0;
   const undoOf = async (fields: object) =>
     (await node.override({ key: "ada", revision: revision++, ...fields })).undoSummary;
 
-  assert.equal(await undoOf({ plan: "pro" }), "no plan of its own");
+  assert.equal(await undoOf({ plan: "pro" }), "no override of its own");
   assert.equal(await undoOf({ limits: bucket(9) }), "plan pro");
-  assert.equal(await undoOf({ limits: bucket(10) }), "burst of 9, refilled at 1/d");
-  assert.equal(await undoOf({ blocked: true }), "burst of 10, refilled at 1/d");
+  assert.equal(await undoOf({ limits: bucket(10) }), "plan pro with burst of 9, refilled at 1/d");
+  assert.equal(await undoOf({ blocked: true }), "plan pro with burst of 10, refilled at 1/d");
   assert.equal(await undoOf({ key: "vip", blocked: true }), "burst of 7, refilled at 1/d");
   assert.equal(await undoOf({ key: "bob", blocked: true }), "no override of its own");
 });

@@ -105,7 +105,8 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
 
       // Node 0 restores its batches. Node 1 then repeats its own, which undoes them for all keys but "kept".
       const restoredChanges = toPro.length + toLimits.length;
-      const repeatedChanges = restoredChanges - 1;
+      // It makes one change for each key.
+      const repeatedChanges = toPro.length - 1;
       await syncUntil({
         overrides: { ...plansByKey("team", keys), kept: "pro" },
         minChanges: keys.length + restoredChanges + repeatedChanges,

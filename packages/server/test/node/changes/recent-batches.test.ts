@@ -58,7 +58,7 @@ async function createNode(keys: readonly string[]) {
     // A real batch works in steps, so this is a generator.
     *buildEdits({ revision }) {
       yield;
-      const edit = { kind: "plan", policy: "api", value: { plan: "pro" }, revision } as const;
+      const edit = { policy: "api", cells: { plan: { plan: "pro" } }, revision };
       return keys.map((key) => ({ ...edit, key, author: "", caller: "", reason: "" }));
     },
   });
@@ -73,7 +73,7 @@ async function createNode(keys: readonly string[]) {
     /** Returns the values of all changes of a key, in the order of their arrival. */
     historyOf: (key: string) =>
       shared.log.changes.filter((change) => change.key === key).map(({ after }) => after),
-    latestOf: (key: string) => shared.log.latest({ kind: "plan", policy: "api", key })?.after,
+    latestOf: (key: string) => shared.log.cellsOf("api", key, NOW_MS)[0]?.value,
   };
 }
 

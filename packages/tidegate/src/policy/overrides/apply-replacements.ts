@@ -19,6 +19,8 @@ export interface Replacements {
   /** As the user wrote them. A burst is one limit here, but two of `items`. */
   readonly source: readonly Limit[];
   readonly items: readonly Replacement[];
+  /** The ids of the limits that are switched off. */
+  readonly off: readonly string[];
   /** Their path, for errors. */
   readonly field: FieldName;
   /** The policy's own limits, as opposed to those of a plan. */
@@ -28,9 +30,13 @@ export interface Replacements {
 /** @throws TidegateError INVALID_OPTION */
 export function readReplacements(
   field: FieldName,
-  limits: readonly Limit[],
+  {
+    limits,
+    off = [],
+  }: { limits: readonly Limit[] | undefined; off: readonly string[] | undefined },
   policyLimits: LimitSet,
 ): Replacements {
+  if (limits === undefined) return { source: [], items: [], off, field, policyLimits };
   const compiled = readLimits(policyLimits.base.name, field, limits).limits;
 
   // The caller may change its list later, so keep a copy.
@@ -38,14 +44,17 @@ export function readReplacements(
   const items = source
     .flatMap(validateLimit)
     .map((written, index) => ({ written, compiled: compiled[index]! }));
-  return { source, items, field, policyLimits };
+  return { source, items, off, field, policyLimits };
 }
 
 /** Returns the limits in force; `set` itself if no replacement affects it. */
 export function applyTo(set: LimitSet, replacements: Replacements): LimitSet {
   const inForce = replaceLimits(set, replacements);
-  const isUnchanged = inForce.limits.every((limit, index) => limit === set.limits[index]);
-  if (isUnchanged) return set;
+  const isUnchanged =
+    inForce.limits.length === set.limits.length &&
+    inForce.limits.every((limit, index) => limit === set.limits[index]);
+  // A request must not fail because it has brought only limits that are switched off.
+  if (isUnchanged || (inForce.limits.length === 0 && isListChoice(set.choice))) return set;
 
   validateInForce(set, replacements.field, inForce);
   return createLimitSet(set, inForce);
@@ -54,12 +63,20 @@ export function applyTo(set: LimitSet, replacements: Replacements): LimitSet {
 /** Throws if applyTo() would, but builds no set. */
 export function requireRoom(set: LimitSet, replacements: Replacements): void {
   const mayExceed = set.limits.length + replacements.items.length > MAX_LIMITS;
-  if (mayExceed || set.base.validateLimits !== undefined) {
+  if (mayExceed || replacements.off.length > 0 || set.base.validateLimits !== undefined) {
     validateInForce(set, replacements.field, replaceLimits(set, replacements));
   }
 }
 
 function validateInForce({ base }: LimitSet, field: FieldName, { limits }: NamedLimits): void {
+  if (limits.length === 0) {
+    throw optionError(
+      field,
+      "at least one limit under each plan",
+      0,
+      "make the key unlimited instead",
+    );
+  }
   base.validateLimits?.(field, limits);
   if (limits.length <= MAX_LIMITS) return;
 
@@ -67,7 +84,7 @@ function validateInForce({ base }: LimitSet, field: FieldName, { limits }: Named
   throw optionError(field, expected, limits.length, "set only: true, or replace some by name");
 }
 
-function replaceLimits(set: LimitSet, { items, policyLimits }: Replacements): NamedLimits {
+function replaceLimits(set: LimitSet, { items, off, policyLimits }: Replacements): NamedLimits {
   const policy = { name: policyLimits.base.name, limits: policyLimits.limits };
   const isBroughtByRequest = isListChoice(set.choice);
   const target = { limits: set.limits, inPlaceOf: isBroughtByRequest ? policy : undefined };
@@ -86,7 +103,9 @@ function replaceLimits(set: LimitSet, { items, policyLimits }: Replacements): Na
       limits[place] = withIdentityOf(limits[place]!, compiled);
     }
   }
-  return { limits, names };
+
+  const isOn = (_: unknown, index: number) => !off.includes(limits[index]!.id);
+  return { limits: limits.filter(isOn), names: names.filter(isOn) };
 }
 
 /** Counts follow the id of their limit, so with the identity of its counterpart, a replacement keeps the count. */

@@ -15,8 +15,8 @@ import { memoize } from "../../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "../limit-set.ts";
 import { readLimits } from "../named-limits.ts";
 import { findPlan, limitSetsOf, type Plans } from "../plans.ts";
-import type { OverrideOptions } from "../policy-options.ts";
 import { applyTo, type Replacements, readReplacements, requireRoom } from "./apply-replacements.ts";
+import type { ChangedOverride } from "./overrides.ts";
 import { type PinnedLimits, pinLimits } from "./pin-limits.ts";
 import { findCounterpart } from "./replaced-limits.ts";
 
@@ -42,23 +42,23 @@ export interface OverrideLimits {
  */
 export function compileOverride(
   field: FieldName,
-  { plan, limits, only }: OverrideOptions,
+  { plan, limits, only, off }: ChangedOverride,
   policyLimits: LimitSet,
   plans: Plans,
 ): OverrideLimits {
   const namedPlan = plan === undefined ? undefined : findPlan(plans, pathOf(field, "plan"), plan);
   // A plan has two forms: as a request chooses it, and as an override assigns it.
   const planLimits = namedPlan?.assigned;
-  if (limits === undefined) return forEveryRequest(planLimits ?? policyLimits);
+  if (!limits && !off) return forEveryRequest(planLimits ?? policyLimits);
 
   const limitsField = pathOf(field, "limits");
   if (only) {
-    const wholeList = readLimits(policyLimits.base.name, limitsField, limits);
+    const wholeList = readLimits(policyLimits.base.name, limitsField, limits!);
     policyLimits.base.validateLimits?.(limitsField, wholeList.limits);
     return forEveryRequest(createLimitSet(policyLimits, wholeList));
   }
 
-  const replacements = readReplacements(limitsField, limits, policyLimits);
+  const replacements = readReplacements(limitsField, { limits, off }, policyLimits);
   return planLimits === undefined
     ? replaceInChosenLimits(replacements, plans)
     : replaceInPlan(replacements, planLimits);

@@ -1,20 +1,21 @@
 // Turns overrides, as they are written, into the entries of an OverrideTable. One key or pattern can have a chain of
 // them, such as a block until noon and then the plan "pro". Each applies when the one before it has ended.
 
+import { readInstant } from "../../options/instant.ts";
 import { optionError } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
 import { canonicalKey } from "../../options/range-notation.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideEffects, SharedEffect } from "./override-effects.ts";
 import type { OverrideLayer } from "./override-layers.ts";
-import { readOverride, withoutBlock } from "./overrides.ts";
+import { type ChangedOverride, readOverride, withoutBlock } from "./overrides.ts";
 
 /** A checked override. */
 export interface TableEntry {
-  readonly options: OverrideOptions;
+  readonly options: ChangedOverride;
   /** Its end in microseconds since the epoch; Infinity if it has none. */
   readonly untilUs: number;
-  /** Its plan and limits, compiled. Undefined for a block, for `unlimited`, and for a billing day alone. */
+  /** Its plan and limits, compiled. Undefined for a block, for `unlimited`, and if it sets no limits. */
   readonly effect: SharedEffect | undefined;
   /** Only for a block that is written with a plan or limits: those. */
   readonly below?: TableEntry | undefined;
@@ -62,14 +63,24 @@ export function readPinned(
     : entry;
 }
 
-export function readEntry(
+function readEntry(
   effects: OverrideEffects,
   field: FieldName,
   options: OverrideOptions,
   next?: TableEntry,
 ): TableEntry {
-  // This checks all options, and returns the end.
-  const untilUs = readOverride(field, options);
+  readOverride(field, options);
+  return createEntry(effects, field, options, next);
+}
+
+/** @param options must be valid, as a combination of checked overrides is. */
+export function createEntry(
+  effects: OverrideEffects,
+  field: FieldName,
+  options: ChangedOverride,
+  next?: TableEntry,
+): TableEntry {
+  const untilUs = readInstant(pathOf(field, "until"), options.until);
   const copy = frozenCopy(options);
   if (options.blocked) {
     const rest = withoutBlock(copy);
@@ -78,7 +89,7 @@ export function readEntry(
   }
 
   // Under `unlimited`, a plan has no effect, but it must exist.
-  const hasLimits = options.plan !== undefined || options.limits !== undefined;
+  const hasLimits = (options.plan ?? options.limits ?? options.off) !== undefined;
   const compiled = hasLimits ? effects.getOrCompile(field, copy) : undefined;
   const effect = options.unlimited ? undefined : compiled;
   return { options: copy, untilUs, effect, next, isOption: false };

@@ -6,12 +6,11 @@ import { referWeakly } from "../../platform/budgeted-cache.ts";
 import { compiledBudget } from "../compiled-budget.ts";
 import type { LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";
-import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideLimits } from "./compile-override.ts";
-import { effectText } from "./overrides.ts";
+import { type ChangedOverride, effectText } from "./overrides.ts";
 
 /** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
-export type CompileOverride = (field: FieldName, override: OverrideOptions) => OverrideLimits;
+export type CompileOverride = (field: FieldName, override: ChangedOverride) => OverrideLimits;
 
 /** The size of a compiled effect with limits of its own, in bytes, as measured. */
 const COMPILED_BYTES = 3_000;
@@ -42,11 +41,11 @@ export class SharedEffect {
   readonly #slot: CompiledSlot;
   #isEvictable = false;
   readonly #field: FieldName;
-  readonly #override: OverrideOptions;
+  readonly #override: ChangedOverride;
   readonly #compile: CompileOverride;
 
   /** @throws TidegateError INVALID_OPTION */
-  constructor(text: string, field: FieldName, override: OverrideOptions, compile: CompileOverride) {
+  constructor(text: string, field: FieldName, override: ChangedOverride, compile: CompileOverride) {
     this.text = text;
     this.#field = field;
     this.#override = override;
@@ -112,7 +111,7 @@ export class OverrideEffects {
   }
 
   /** Returns the effect of an override, which must not change later. Call hold() if the override is stored. */
-  getOrCompile(field: FieldName, override: OverrideOptions): SharedEffect {
+  getOrCompile(field: FieldName, override: ChangedOverride): SharedEffect {
     const text = effectText(override);
     const known = this.#inUse.get(text) ?? this.#recent.get(text);
     if (known !== undefined) return known;

@@ -1,37 +1,33 @@
 // Puts an operator's changes of one key on top of its written override, the one from the configuration file or the
-// code. Each change is a "layer", and is a billing day, a plan, or an exception to the plan: a block, `unlimited`, or
-// limits.
-//
-// The three are independent. Each comes from the first layer of its sort that has not ended, or else from the written
-// override. So a temporary exception does not remove the plan, and a new plan does not lift a block. Nor do new
-// limits: a written block covers every other exception. Limits without `only` change just their own numbers, and leave
-// the others to the exception below them.
+// code. Each setting is decided on its own: the block, the plan, the billing day, and each limit. A temporary change
+// wins over a standing one, and that wins over the written override.
 
 import { readLimitId, validateLimit } from "../../algorithms/limits.ts";
 import { readInstant } from "../../options/instant.ts";
-import type { OverrideOptions } from "../policy-options.ts";
-import { isDayOnly, withoutBillingDay } from "./overrides.ts";
+import { type ChangedOverride, setsLimits } from "./overrides.ts";
 
+/** The values that one change gives a key until one end. `blocked: false` lifts the written block. */
 export interface OverrideLayer {
-  readonly override: OverrideOptions;
+  readonly override: ChangedOverride;
   /** The operator's change. The library only hands it back. */
   readonly change: unknown;
-  /** Whether a block of a bare "*" wins over more specific overrides, as those that version 0.2 has stored do. */
+  /** Only from version 0.2: a block of a bare "*" wins over more specific overrides. */
   readonly blocksAll?: boolean | undefined;
-  /** Whether its limits leave the key's others to the written override or a pattern. Those of version 0.2 hide them. */
-  readonly inherits?: boolean | undefined;
-  /** Whether its limits were set together with a plan, which no plan or `only` below them may then hide. */
-  readonly withPlan?: boolean | undefined;
+  /** Only from version 0.2: its limits hide those of the written override and of patterns. */
+  readonly hidesWritten?: boolean | undefined;
 }
 
 /** An override, and the layer that has caused it. That is undefined if the written override applies as it is. */
 export interface Outcome {
-  readonly override: OverrideOptions;
+  readonly override: ChangedOverride;
   readonly layer: OverrideLayer | undefined;
 }
 
-/** Whether the policy accepts a combination. `plan` is the layer that is left out if it does not, if that is a plan. */
-export type FitsPolicy = (combined: OverrideOptions, plan?: OverrideLayer) => boolean;
+/** Whether the policy accepts a combination. `suspect` is the layer that is left out if it does not. */
+export type FitsPolicy = (combined: ChangedOverride, suspect: OverrideLayer) => boolean;
+
+/** The settings that decide a key's limits. */
+type Terms = Pick<ChangedOverride, "plan" | "limits" | "off" | "only" | "unlimited">;
 
 /**
  * Returns a key's override at a time, and those that follow as each one ends. For example, a key on the plan "pro" that
@@ -40,132 +36,142 @@ export type FitsPolicy = (combined: OverrideOptions, plan?: OverrideLayer) => bo
  * @param layers in the order of their precedence.
  */
 export function stackLayers(
-  written: readonly OverrideOptions[],
+  written: readonly ChangedOverride[],
   layers: readonly OverrideLayer[],
   fromUs: number,
   fits: FitsPolicy,
 ): Outcome[] {
-  const first = resolve(
-    written.find((override) => endOf(override) > fromUs),
-    layers.filter(({ override }) => endOf(override) > fromUs),
-    fits,
-  );
-  if (first === undefined) return [];
-  if (first.override.until === undefined) return [first];
-  return [first, ...stackLayers(written, layers, endOf(first.override), fits)];
+  const current = written.find((override) => endOf(override) > fromUs);
+  const lasting = layers.filter(({ override }) => endOf(override) > fromUs);
+  const sources = [...lasting.map(({ override }) => override), ...(current ? [current] : [])];
+  const [firstToEnd] = sources.sort((a, b) => endOf(a) - endOf(b));
+  if (firstToEnd === undefined) return [];
+
+  // Most keys have only a plan. Using its object saves 100,000 copies.
+  if (sources.length === 1 && isPlanOnly(firstToEnd) && written.length === 0) {
+    return [{ override: firstToEnd, layer: lasting[0] }];
+  }
+
+  const { key, until } = firstToEnd;
+  const { values, layer } = resolve(key, current, lasting, fits);
+  const later = until === undefined ? [] : stackLayers(written, layers, endOf(firstToEnd), fits);
+  if (Object.keys(values).length === 0) return later;
+
+  // The end of a covered value changes nothing, as that of a trial plan during a block.
+  const override = { key, ...values };
+  const [next] = later;
+  if (next && next.layer === layer && hasSameValues(next.override, override)) return later;
+  return [{ override: until === undefined ? override : { ...override, until }, layer }, ...later];
+}
+
+function hasSameValues(a: ChangedOverride, b: ChangedOverride): boolean {
+  const asText = ({ key: _, until: __, ...values }: ChangedOverride) => JSON.stringify(values);
+  return asText(a) === asText(b);
 }
 
 function resolve(
-  written: OverrideOptions | undefined,
+  key: string,
+  written: ChangedOverride | undefined,
   layers: readonly OverrideLayer[],
   fits: FitsPolicy,
-): Outcome | undefined {
-  const dayLayer = layers.find(({ override }) => isDayOnly(override));
-  const others = layers.filter(({ override }) => !isDayOnly(override));
-  const outcome = resolveLimits(withoutBillingDay(written), others, fits);
+): { values: Omit<ChangedOverride, "key">; layer: OverrideLayer | undefined } {
+  const layerWith = (field: keyof ChangedOverride) =>
+    layers.find(({ override }) => override[field]);
+  const billingDay = (layerWith("billingDay")?.override ?? written)?.billingDay;
+  const day = billingDay === undefined ? {} : { billingDay };
 
-  const source = dayLayer?.override ?? written;
-  if (source?.billingDay === undefined) return outcome;
-
-  const { key, billingDay } = source;
-  const override = endingWithFirst({ key, ...outcome?.override, billingDay }, source);
-  // A written block must not seem to come from an operator's billing day.
-  return { override, layer: outcome?.layer ?? (override.blocked ? undefined : dayLayer) };
-}
-
-function resolveLimits(
-  written: OverrideOptions | undefined,
-  layers: readonly OverrideLayer[],
-  fits: FitsPolicy,
-): Outcome | undefined {
-  const exceptions = layers.filter(({ override }) =>
-    written?.blocked ? override.blocked : !isPlanOnly(override),
-  );
-  const exception = mergeExceptions(exceptions, written, fits);
-  const combine = (plan?: OverrideLayer): Outcome | undefined => {
-    const override = combineOverrides(written, plan?.override, exception);
-    const layer = override === written ? undefined : (exceptions[0] ?? plan);
-    return override === undefined ? undefined : { override, layer };
-  };
-
-  const plan = layers.find(({ override }) => isPlanOnly(override));
-  const outcome = combine(plan);
-  const mayMisfit = plan !== undefined && outcome?.override.limits !== undefined;
-  return mayMisfit && !fits(outcome.override, plan) ? combine() : outcome;
-}
-
-/** Returns the first exception. If it only replaces some limits, it also gets the other limits of those below it. */
-function mergeExceptions(
-  [first, ...others]: readonly OverrideLayer[],
-  written: OverrideOptions | undefined,
-  fits: FitsPolicy,
-): OverrideOptions | undefined {
-  const upper = first?.override;
-  if (upper === undefined || !isPartial(upper)) return upper;
-
-  // combineOverrides() chooses between the written plan and a changed one.
-  const inherited = first?.inherits && written ? withoutPlan(written) : undefined;
-  const lower = mergeExceptions(others, written, fits) ?? inherited;
-  if (lower?.limits === undefined || (first?.withPlan && lower.only)) return upper;
-
-  const merged = overlay(upper, first?.withPlan ? withoutPlan(lower) : lower);
-  return fits(merged) ? merged : upper;
-}
-
-function withoutPlan({ plan: _, ...rest }: OverrideOptions): OverrideOptions {
-  return rest;
-}
-
-/** Whether an override replaces some limits, and does not say where the others come from. */
-export function isPartial({ limits, only, plan, blocked }: OverrideOptions): boolean {
-  return limits !== undefined && !only && plan === undefined && !blocked;
-}
-
-/** Completes a partial override with the plan, the `only` and the other limits of the one below it. */
-export function overlay(upper: OverrideOptions, lower: OverrideOptions): OverrideOptions {
-  const { plan, only, limits: lowerLimits = [] } = lower;
-  const limits = [...lowerLimits, ...upper.limits!].flatMap(validateLimit);
-  const byId = new Map(limits.map((limit) => [readLimitId(limit), limit]));
-  const merged = { ...upper, ...(plan && { plan }), ...(only && { only }) };
-  return endingWithFirst({ ...merged, limits: [...byId.values()] }, lower);
-}
-
-/** Returns the override in force for a key. */
-function combineOverrides(
-  written: OverrideOptions | undefined,
-  changedPlan: OverrideOptions | undefined,
-  changedException: OverrideOptions | undefined,
-): OverrideOptions | undefined {
-  if (changedException !== undefined) {
-    const namesPlan = changedException.plan !== undefined;
-    return namesPlan ? changedException : addPlan(changedException, changedPlan ?? written);
+  const lift = layers.find(({ override }) => override.blocked === false);
+  if (layerWith("blocked") || (written?.blocked && !lift)) {
+    return { values: { blocked: true, ...day }, layer: layerWith("blocked") };
   }
-  if (changedPlan === undefined) return written;
 
-  const hasWrittenException = written !== undefined && !isPlanOnly(written);
-  return hasWrittenException ? addPlan(written, changedPlan) : changedPlan;
+  const terms = combineTerms(written, layers);
+  const suspect = layerWith("plan") ?? layerWith("off") ?? layerWith("limits");
+  if (suspect && (terms.limits || terms.off) && !fits({ key, ...terms }, suspect)) {
+    const others = layers.filter((layer) => layer !== suspect);
+    return resolve(key, written, others, fits);
+  }
+
+  const ofLimits = terms.unlimited
+    ? layerWith("unlimited")
+    : layers.find(({ override }) => override.limits ?? override.off);
+  return {
+    values: { ...terms, ...day, ...(lift && !setsLimits(terms) && { blocked: false }) },
+    layer: ofLimits ?? (terms.plan ? layerWith("plan") : (layerWith("billingDay") ?? lift)),
+  };
 }
 
-/** Puts an exception on top of a plan. */
-function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined): OverrideOptions {
-  // No limit of a plan remains under a block, under `unlimited`, or under limits that are marked `only`.
-  const replacesAllLimits = exception.blocked || exception.unlimited || exception.only;
-  if (base?.plan === undefined || replacesAllLimits) return exception;
-
-  return endingWithFirst({ ...exception, plan: base.plan }, base);
+function combineTerms(written: Terms = {}, layers: readonly OverrideLayer[]): Terms {
+  const changed = layers.map(({ override }) => override);
+  const standing = joinTerms(changed.filter(({ until }) => until === undefined));
+  const temporary = joinTerms(changed.filter(({ until }) => until !== undefined));
+  const isHidden = layers.some(({ hidesWritten }) => hidesWritten);
+  const lowest = isHidden ? withoutLimits(written) : written;
+  return inForce(overlay(temporary, overlay(standing, lowest)));
 }
 
-/** A combination of two overrides ends with the earlier one. */
-function endingWithFirst(combined: OverrideOptions, other: OverrideOptions): OverrideOptions {
-  return endOf(other) < endOf(combined) ? { ...combined, until: other.until! } : combined;
+/** Joins values of the same rank. If two are for one setting, the first wins. */
+function joinTerms(all: readonly Terms[]): Terms {
+  const { limits: _, off: __, ...others }: Terms = Object.assign({}, ...all.toReversed());
+  return { ...others, ...all.reduce(mergeRows, {}) };
+}
+
+/** `only` and `unlimited` switch off the limits below them. `only: false` drops a lower list with `only`. */
+function overlay(upper: Terms, below: Terms): Terms {
+  const lower = upper.only === false && below.only ? withoutLimits(below) : below;
+  const plan = upper.plan ?? lower.plan;
+  const withPlan = plan === undefined ? {} : { plan };
+
+  if (upper.only || upper.unlimited) return { ...upper, ...withPlan };
+  if (!upper.limits && !upper.off) return { ...lower, ...withPlan };
+  return { ...withPlan, ...mergeRows(upper, lower), ...(lower.only && { only: true }) };
+}
+
+/** Each limit is on or off as `upper` has it, or else as `lower` has it. */
+function mergeRows(upper: Terms, lower: Terms): Terms {
+  const limitsOf = ({ limits = [] }: Terms) => limits.flatMap(validateLimit);
+  const byId = new Map(limitsOf(lower).map((limit) => [readLimitId(limit), limit]));
+  const off = new Set([...(lower.off ?? []), ...(upper.off ?? [])]);
+  for (const id of upper.off ?? []) byId.delete(id);
+  for (const limit of limitsOf(upper)) {
+    byId.set(readLimitId(limit), limit);
+    off.delete(readLimitId(limit));
+  }
+  return {
+    ...(byId.size > 0 && { limits: [...byId.values()] }),
+    ...(off.size > 0 && { off: [...off] }),
+  };
+}
+
+/** Leaves out the settings that have no effect, such as a plan under `only`. */
+function inForce({ plan, limits, off, only, unlimited }: Terms): Terms {
+  if (unlimited) return { unlimited };
+  // If all of these limits are switched off, the empty list does not fit the policy.
+  if (only && (limits || off)) return { limits: limits ?? [], only };
+  return { ...(plan && { plan }), ...(limits && { limits }), ...(off && { off }) };
+}
+
+function withoutLimits({ plan }: Terms): Terms {
+  return plan === undefined ? {} : { plan };
+}
+
+/** Completes a partial override with the plan and the other limits of a pattern. It gets the earlier end. */
+export function completeWith(upper: ChangedOverride, lower: ChangedOverride): ChangedOverride {
+  const { limits: _, off: __, ...rest } = upper;
+  const until = endOf(lower) < endOf(upper) ? { until: lower.until! } : {};
+  return { ...rest, ...inForce(overlay(upper, lower)), ...until };
+}
+
+/** Whether an override changes some limits, and does not say where the others come from. */
+export function isPartial({ limits, off, only, plan, blocked }: ChangedOverride): boolean {
+  return (limits ?? off) !== undefined && !only && plan === undefined && !blocked;
 }
 
 /** Whether an override assigns a plan without an exception, as a row of an `overridesFile` does. */
-export function isPlanOnly(override: Omit<OverrideOptions, "key">): boolean {
-  const { plan, limits, blocked, unlimited } = override;
-  return plan !== undefined && limits === undefined && !blocked && !unlimited;
+export function isPlanOnly({ plan, ...others }: Omit<ChangedOverride, "key">): boolean {
+  return plan !== undefined && !setsLimits(others);
 }
 
-function endOf({ until }: OverrideOptions): number {
+function endOf({ until }: ChangedOverride): number {
   return readInstant("until", until);
 }

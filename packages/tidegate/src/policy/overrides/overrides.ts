@@ -12,6 +12,12 @@ import { validatePattern } from "./key-patterns.ts";
 
 const OPTIONS = ["key", "plan", "limits", "only", "billingDay", "unlimited", "blocked", "until"];
 
+/** An override as an operator's changes leave it. */
+export interface ChangedOverride extends OverrideOptions {
+  /** The ids of the limits that are switched off. */
+  readonly off?: readonly string[];
+}
+
 /** readLimits() needs the name of a policy, to derive names for the limits that have none. */
 const ANY_POLICY = "p";
 
@@ -36,8 +42,7 @@ export function readOverride(field: FieldName, override: OverrideOptions): numbe
   if (plan !== undefined) validateName(pathOf(field, "plan"), plan);
   if (billingDay !== undefined) readBillingDay(pathOf(field, "billingDay"), billingDay);
 
-  const hasEffect = plan !== undefined || limits !== undefined || unlimited || blocked;
-  if (!hasEffect && billingDay === undefined) {
+  if (!setsLimits({ ...override, unlimited, blocked }) && billingDay === undefined) {
     const expected = "an override with a plan, limits, unlimited: true or blocked: true";
     throw optionError(field, expected, override);
   }
@@ -54,21 +59,14 @@ export function readOverride(field: FieldName, override: OverrideOptions): numbe
   return untilUs;
 }
 
-/** Whether an override has nothing but a billing day. It then leaves the key's limits to the other overrides. */
-export function isDayOnly(override: Omit<OverrideOptions, "key">): boolean {
-  const { billingDay, plan, limits, blocked, unlimited } = override;
-  return billingDay !== undefined && plan === undefined && !limits && !blocked && !unlimited;
+/** If an override has only a billing day or a lifted block, it leaves the key's limits to the other overrides. */
+export function setsLimits(override: Omit<ChangedOverride, "key">): boolean {
+  const { plan, limits, off, blocked, unlimited } = override;
+  return (plan ?? limits ?? off) !== undefined || blocked === true || unlimited === true;
 }
 
-/** Returns the rest of an override; undefined if it has nothing but a billing day. */
-export function withoutBillingDay<Override extends Omit<OverrideOptions, "key">>(
-  override: Override | undefined,
-): Override | undefined {
-  if (override?.billingDay === undefined) return override;
-  if (isDayOnly(override)) return undefined;
-
-  const { billingDay: _, ...rest } = override;
-  return rest as Override;
+export function isDayOnly(override: Omit<OverrideOptions, "key">): boolean {
+  return override.billingDay !== undefined && !setsLimits(override);
 }
 
 /** Returns the override that a key has below its block, if any. */
@@ -81,6 +79,7 @@ export function withoutBlock(override: OverrideOptions): OverrideOptions | undef
 }
 
 /** Returns a string that is equal for overrides with the same plan and limits. */
-export function effectText({ plan = "", limits, only }: OverrideOptions): string {
-  return limits === undefined ? plan : `${plan} ${only} ${stringifyLimits(limits)}`;
+export function effectText({ plan = "", limits, only, off }: ChangedOverride): string {
+  const text = limits === undefined ? plan : `${plan} ${only} ${stringifyLimits(limits)}`;
+  return off === undefined ? text : `${text} ${JSON.stringify(off)}`;
 }

@@ -4,8 +4,9 @@
 import type { Limit } from "../../algorithms/algorithms.ts";
 import { compileLimits, readLimitId, validateLimit } from "../../algorithms/limits.ts";
 import { type BillingDay, findStartsOn, readBillingDay } from "../billing-day.ts";
-import type { OverrideOptions, PolicyOptions } from "../policy-options.ts";
+import type { PolicyOptions } from "../policy-options.ts";
 import type { LimitChoice } from "../request.ts";
+import type { ChangedOverride } from "./overrides.ts";
 import { placeReplacement } from "./replaced-limits.ts";
 
 /**
@@ -16,15 +17,15 @@ export function writtenLimits(
   policyName: string,
   policy: PolicyOptions,
   choice: LimitChoice,
-  override: Omit<OverrideOptions, "key"> = {},
+  override: Omit<ChangedOverride, "key"> = {},
 ): Limit[] {
-  const { limits: replacements = [], only } = override;
+  const { limits: replacements = [], only, off = [] } = override;
   if (only) return withIdsAsNames(replacements);
 
   const chosen = choice.limits ?? policy.plans?.[choice.plan ?? ""] ?? policy.limits;
   const inForce = withIdsAsNames(chosen);
   const limits = compileLimits(inForce);
-  if (replacements.length === 0) return inForce;
+  if (replacements.length === 0 && off.length === 0) return inForce;
 
   const inPlaceOf = choice.limits
     ? { name: policyName, limits: compileLimits(policy.limits) }
@@ -38,7 +39,8 @@ export function writtenLimits(
       inForce[place] = { ...written, name: limits[place]!.id };
     }
   }
-  return inForce;
+  const switchedOn = inForce.filter(({ name }) => !off.includes(name!));
+  return switchedOn.length > 0 ? switchedOn : inForce;
 }
 
 /** Returns a limit as a billing day moves it. */

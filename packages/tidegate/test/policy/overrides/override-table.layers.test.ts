@@ -42,8 +42,8 @@ test("a raise keeps the plan of its pattern, unless version 0.2 has stored it", 
     overrides: [{ key: "a*", plan: "pro" }],
   });
 
-  const plans = [true, undefined].map((inherits) => {
-    overrides.setLayers("a", [{ override: { key: "a", limits }, change: {}, inherits }], 0);
+  const plans = [undefined, true].map((hidesWritten) => {
+    overrides.setLayers("a", [{ override: { key: "a", limits }, change: {}, hidesWritten }], 0);
     return overrides.find("a", 0)?.options.plan;
   });
 
@@ -55,7 +55,7 @@ test("a raise below a block is found if the two spell their address differently"
   const { overrides } = compileWithoutNode("api", { limits });
   const layers = [
     { override: { key: "10.0.0.1/32", blocked: true }, change: {} },
-    { override: { key: "10.0.0.1", limits }, change: {}, inherits: true },
+    { override: { key: "10.0.0.1", limits }, change: {} },
   ];
 
   overrides.setLayers("10.0.0.1", layers, 0);
@@ -67,7 +67,7 @@ test("a plan with limits replaces a plan that version 0.2 has stored with limits
   const { overrides } = compileWithoutNode("api", { limits, plans: { pro: limits, team: limits } });
   const layers = [
     { override: { key: "a", plan: "team" }, change: {} },
-    { override: { key: "a", limits }, change: {}, inherits: true, withPlan: true },
+    { override: { key: "a", limits }, change: {} },
     { override: { key: "a", plan: "pro", limits }, change: {} },
   ];
 
@@ -82,7 +82,7 @@ test("a raised pattern is combined only once with each pattern below it", () => 
     plans: { pro: limits },
     overrides: ["*:a", "*:b"].map((key) => ({ key, plan: "pro" })),
   });
-  const raise = { override: { key: "org7:*", limits }, change: {}, inherits: true };
+  const raise = { override: { key: "org7:*", limits }, change: {} };
   overrides.setLayers("org7:*", [raise], 0);
 
   const [first, , again] = ["org7:a", "org7:b", "org7:a"].map((key) => overrides.find(key, 0));

@@ -1,6 +1,6 @@
 // Validates the bodies of admin requests, and words their problems for the caller.
 
-import type { OverrideOptions, PolicyOptions } from "tidegate";
+import type { OverrideOptions } from "tidegate";
 import {
   describeProblem,
   type FieldPath,
@@ -8,9 +8,11 @@ import {
   isPartial,
   requestError,
 } from "tidegate/internal/options";
+import { defineOverride, type OverrideDefinition } from "tidegate-control";
 import { toIso, toMs } from "tidegate-control/base";
 import { type OutputOf, parse, policy, type Schema } from "tidegate-schema";
 import { ProblemError } from "../../../base/problem.ts";
+import { type AdminCall, findPolicy, sharedNowMs } from "../admin-call.ts";
 
 const MAX_PROBLEMS_SHOWN = 10;
 const MAX_FIELD_LENGTH = 200;
@@ -38,28 +40,48 @@ export function readBody<S extends Schema>(
   throw new ProblemError("invalid-request", lines.join("\n"), field);
 }
 
+/** The end of an override, as a request gives it. */
+export type End = Pick<OverrideOptions, "until"> & { readonly for?: number };
+
+/** Turns `for` into `until`. */
+export function readEnd({ for: durationMs, until }: End, nowMs: number, path: FieldPath = []) {
+  const field = formatPath([...path, "until"]);
+  if (durationMs !== undefined && until !== undefined) {
+    throw requestError(field, 'left out when "for" is set', until);
+  }
+  if (durationMs !== undefined) return { until: toIso(nowMs + durationMs) };
+  if (until === undefined) return {};
+
+  if (toMs(until) <= nowMs) throw requestError(field, "in the future", until);
+  return { until: toIso(toMs(until)) };
+}
+
 /**
- * Turns `for` into `until`, and validates the override against the limits and plans of its policy.
- * @param hasOnly whether the key has limits with `only`. New limits then need not match those of the policy.
+ * Validates an override against the limits and plans of its policy. Its limits get the names of those that they
+ * replace, so that a later edit of the policy cannot redirect them.
+ * @param path locates the override in the request.
  */
 export function readOverride(
-  { limits, plans }: PolicyOptions,
-  { for: durationMs, ...fields }: OverrideOptions & { readonly for?: number },
-  nowMs: number,
-  hasOnly: boolean,
-): OverrideOptions {
-  if (durationMs !== undefined && fields.until !== undefined) {
-    throw requestError("until", 'left out when "for" is set', fields.until);
-  }
-  const override =
-    durationMs === undefined ? fields : { ...fields, until: toIso(nowMs + durationMs) };
+  call: AdminCall,
+  request: OverrideOptions & End,
+  path: FieldPath = [],
+): OverrideDefinition {
+  const { name, definition, overrides } = findPolicy(call, call.pathParameter);
+  const { limits, plans } = definition;
+  const { for: _, ...fields } = request;
+  const nowMs = sharedNowMs(call);
 
+  // If the key has limits with `only`, new ones need not match those of the policy.
+  const hasOnly = call.node.control.policies.findBelowBlocks(name, fields.key)?.only;
+  const checked = hasOnly && isPartial(fields) ? { ...fields, only: true } : fields;
   // The paths of the problems begin with ["overrides", 0], which the request does not have.
-  const checked = hasOnly && isPartial(override) ? { ...override, only: true } : override;
-  readBody(policy, { limits, plans, overrides: [checked] }, (path) => path.slice(2));
+  readBody(policy, { limits, plans, overrides: [checked] }, (inner) => [
+    ...path,
+    ...inner.slice(2),
+  ]);
 
-  if (override.until !== undefined && toMs(override.until) <= nowMs) {
-    throw requestError("until", "in the future", override.until);
-  }
-  return override;
+  return defineOverride({
+    ...overrides.pinLayer(fields, 1_000 * nowMs),
+    ...readEnd(request, nowMs, path),
+  });
 }

@@ -4,11 +4,12 @@
 // to "free" arrives from another node, and would win. So the node remembers each request in `control.batches`, which
 // repeats it when such a change arrives. There, a removal counts as a batch of one.
 
-import type { Change, ChangeLog, ChangeTarget, LivePolicies } from "tidegate-control";
+import type { Cell, Change, ChangeLog, ChangeTarget, LivePolicies } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
-import { nothingToRemove, severalLayers } from "../../../node/changes/change-errors.ts";
+import { nothingToRemove } from "../../../node/changes/change-errors.ts";
 import { showChangeInWords } from "../../../node/changes/change-states.ts";
-import { toChanges } from "../../../node/changes/edits.ts";
+import { type Edit, toChanges } from "../../../node/changes/edits.ts";
+import { writeCells } from "../../../node/changes/key-edits.ts";
 import type { RecentBatch } from "../../../node/changes/recent-batches.ts";
 import type { BatchResult, ChangeEntry } from "../../../node/resources.ts";
 import { findPolicy, sharedNowMs } from "../admin-call.ts";
@@ -43,41 +44,54 @@ export async function recordBatch(call: EditCall, batch: Batch): Promise<BatchRe
   return { revision: policies.revision, changed: stored.length, conflicts };
 }
 
-/**
- * Removes the change of a policy, or a key's only layer of a kind, so that the configuration file applies again. If
- * there is none, the call fails, but the removal is still remembered: this node may only lack that change.
- * @param isMeant selects the layers to remove. With it, there may be several.
- */
-export async function recordRemoval(
+/** Removes the change of a policy, so that the configuration file applies again. */
+export function recordPolicyRemoval(call: EditCall, policy: string): Promise<ChangeEntry> {
+  const target = { kind: "policy", policy } as const;
+  return recordRemoval(call, target, (log, nowMs) =>
+    log.inForce(target, nowMs) ? { ...target, value: null } : undefined,
+  );
+}
+
+/** @param select chooses the cells to empty, among all of the key. */
+export function recordCellRemoval(
+  call: EditCall,
+  target: ChangeTarget & { readonly key: string },
+  select: (cells: Cell[]) => Cell[],
+): Promise<ChangeEntry> {
+  const { policy, key } = target;
+  const { policies } = call.node.control;
+  // A repeat must not go on to other cells, so it keeps to those of the first removal.
+  let names: string[] = [];
+  return recordRemoval(call, target, (_log, _nowMs, isRepeat) => {
+    const cells = policies.cellsOf(policy, key);
+    const isBound = isRepeat && names.length > 0;
+    const removed = select(isBound ? cells.filter(({ name }) => names.includes(name)) : cells);
+    if (!isRepeat) names = removed.map(({ name }) => name);
+    return removed.length > 0 ? { policy, key, cells: writeCells([], [], removed) } : undefined;
+  });
+}
+
+/** If there is nothing to remove, the call fails, but it is still remembered: this node may only lack that change. */
+async function recordRemoval(
   call: EditCall,
   target: ChangeTarget,
-  isMeant?: (layer: Change) => boolean,
+  buildEdit: (log: ChangeLog, nowMs: number, isRepeat: boolean) => Edit | undefined,
 ): Promise<ChangeEntry> {
-  const edit = { ...target, value: null, ...call.by };
-  const mayRemove = (layer: Change | undefined) => layer && (isMeant?.(layer) ?? true);
-  // A repeat must not go on to another layer, so it keeps to the slots of the first removal.
-  let slots: Change["slot"][] = [];
-  const request: RepeatableRequest = {
-    bytes: JSON.stringify(edit).length + OBJECT_BYTES,
-    *buildEdits(log, nowMs) {
-      // Pause once, as a batch does before each key, so that checks can run.
-      yield;
-      return slots
-        .filter((slot) => mayRemove(log.inForce({ ...target, slot }, nowMs)))
-        .map((slot) => ({ ...edit, slot }));
-    },
-  };
-  const { stored } = await storeAndRemember(call, request, function* (log) {
-    const layers = log.layersOf(target, sharedNowMs(call)).filter(mayRemove);
-    if (layers.length > 1 && isMeant === undefined) {
-      throw severalLayers(call.node.control.policies, layers);
-    }
-    slots = layers.length > 0 ? layers.map(({ slot }) => slot) : [undefined];
-    return { edits: yield* request.buildEdits(log, sharedNowMs(call)), conflicts: [] };
+  const { by } = call;
+  function* buildEdits(log: ChangeLog, nowMs: number, isRepeat = true) {
+    // Pause once, as a batch does before each key, so that checks can run.
+    yield;
+    const edit = buildEdit(log, nowMs, isRepeat);
+    return edit === undefined ? [] : [{ ...edit, ...by }];
+  }
+
+  const bytes = JSON.stringify([target, by]).length + OBJECT_BYTES;
+  const { stored } = await storeAndRemember(call, { bytes, buildEdits }, function* (log) {
+    return { edits: yield* buildEdits(log, sharedNowMs(call), false), conflicts: [] };
   });
 
   const [change] = stored;
-  if (change === undefined) throw nothingToRemove(call.node, target, sharedNowMs(call));
+  if (change === undefined) throw nothingToRemove(call.node, target);
   return showChangeInWords(call.node, change);
 }
 

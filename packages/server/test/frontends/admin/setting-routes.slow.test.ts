@@ -1,0 +1,224 @@
+// A save of several settings. The policy has the limits "x", "y" and "z", with 1, 2 and 3 units. The plan "pro" has ten
+// times as much.
+
+import assert from "node:assert/strict";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
+import type { Setting, SettingList } from "../../../src/node/reports/explanation-resources.ts";
+import { start } from "./many-support.ts";
+
+const limit = (name: string, size: number) => ({
+  algorithm: "calendar-window",
+  name,
+  limit: size,
+  per: "month",
+});
+const times = (factor: number) =>
+  ["x", "y", "z"].map((name, index) => limit(name, factor * (index + 1)));
+
+async function startWithRows(context: TestContext) {
+  const overrides = [
+    { key: "under-pattern:*", limits: [limit("x", 500)] },
+    { key: "in-file:*", plan: "pro" },
+  ];
+  const node = await start(context, {
+    limits: times(1),
+    plans: { pro: times(10), team: times(100) },
+    overrides,
+  });
+  return {
+    ...node,
+    async save(request: object) {
+      const { revision } = await node.overrides({ limit: "1" });
+      return node.call("PUT", "/policies/api/settings", { ...request, revision });
+    },
+    preview: (request: object) =>
+      node.call<SettingList>("POST", "/policies/api/settings/preview", {
+        ...request,
+        reason: undefined,
+      }),
+    rowsOf: async (key: string) => (await node.explain({ policy: "api", key })).settings,
+    limitsOf: async (key: string) =>
+      (await node.explain({ policy: "api", key })).limits.map((state) => state.limit),
+  };
+}
+
+/** By setting. "z" is never switched off, so that some limit remains. */
+const VALUES: Record<string, object[]> = {
+  block: [{ blocked: true }],
+  plan: [{ plan: "pro" }, { plan: "team" }],
+  billingDay: [{ billingDay: 5 }, { billingDay: 15 }],
+  unlimited: [{ unlimited: true }],
+  "limit x": [{ limits: [limit("x", 7)] }, { limits: [limit("x", 8)] }, { off: "x" }],
+  "limit y": [{ limits: [limit("y", 70)] }, { off: "y" }],
+  "limit z": [{ limits: [limit("z", 700)] }],
+};
+
+const anyStep = fc.constantFrom(...Object.keys(VALUES)).chain((setting) =>
+  fc.record({
+    setting: fc.constant(setting),
+    /** Undefined removes the change, if there is one. */
+    value: fc.constantFrom(...VALUES[setting]!, undefined),
+    until: fc.constantFrom(undefined, "2098-01-01T00:00:00.000Z", "2099-01-01T00:00:00.000Z"),
+  }),
+);
+const cellOf = (setting: string, until: unknown) =>
+  `${until ? "temporary" : "standing"} ${setting}`;
+const anySave = fc.uniqueArray(anyStep, {
+  minLength: 1,
+  maxLength: 4,
+  selector: ({ setting, until }) => cellOf(setting, until),
+});
+
+/** Returns the key's own changes in words, by their cell. */
+function cellsIn(rows: readonly Setting[]): Map<string, string> {
+  return new Map(
+    rows.flatMap(({ setting, changes }) =>
+      changes.map(({ until, summary }) => [cellOf(setting, until), summary] as const),
+    ),
+  );
+}
+
+/** An undo has another author and number, but must give the same table. */
+const withoutOrigins = (rows: readonly Setting[]) =>
+  JSON.parse(JSON.stringify(rows, (name, value) => (name === "origin" ? undefined : value)));
+
+test("a save changes only the rows that it names, as its preview says, and Undo restores all", async (context) => {
+  const node = await startWithRows(context);
+  let keys = 0;
+
+  const anyPrefix = fc.constantFrom("plain", "under-pattern", "in-file");
+  const property = fc.asyncProperty(
+    anyPrefix,
+    fc.array(anySave, { maxLength: 5 }),
+    async (prefix, saves) => {
+      keys += 1;
+      const key = `${prefix}:${keys}`;
+      const past: { id: string; rows: readonly Setting[] }[] = [];
+
+      for (const steps of saves) {
+        const rows = await node.rowsOf(key);
+        const before = cellsIn(rows);
+        const named = steps.filter(
+          ({ setting, value, until }) => value ?? before.has(cellOf(setting, until)),
+        );
+        if (named.length === 0) continue;
+        const request = {
+          key,
+          set: named.flatMap(({ value, until }) => (value ? { ...value, until } : [])),
+          remove: named.flatMap(({ setting, value, until }) =>
+            value ? [] : { setting, temporary: Boolean(until) },
+          ),
+        };
+
+        const preview = await node.preview(request);
+        const { id, revision } = await node.save(request);
+        past.push({ id, rows });
+
+        const saved = await node.rowsOf(key);
+        const after = cellsIn(saved);
+        assert.equal(revision, preview.revision + 1, "one entry");
+        assert.deepEqual(withoutOrigins(saved), withoutOrigins(preview.settings));
+        for (const { setting, value, until } of named) {
+          const cell = cellOf(setting, until);
+          assert.equal(after.has(cell), value !== undefined, cell);
+          for (const cells of [before, after]) cells.delete(cell);
+        }
+        assert.deepEqual(after, before);
+
+        // The table has the numbers by which the limiter decides.
+        const inForce = saved.flatMap(({ now: { value } }) =>
+          value?.off ? [] : (value?.limits ?? []),
+        );
+        assert.partialDeepStrictEqual(
+          inForce,
+          (await node.limitsOf(key)).map((size) => ({ limit: size })),
+        );
+        assert.equal((await node.limitsOf(key)).length, inForce.length);
+      }
+
+      for (const { id, rows } of past.toReversed()) {
+        await node.undo({ id });
+        assert.deepEqual(withoutOrigins(await node.rowsOf(key)), withoutOrigins(rows));
+      }
+    },
+  );
+  await fc.assert(property, { numRuns: sized(400, 30) });
+});
+
+test("a row has its value, its source, its end and the value afterwards", async (context) => {
+  const node = await startWithRows(context);
+  const key = "under-pattern:a";
+  const { id } = await node.save({
+    key,
+    set: [{ limits: [limit("x", 7)], for: "1h" }, { off: "y" }],
+  });
+
+  const [x, y, z] = (await node.rowsOf(key)).filter(({ setting }) => setting.startsWith("limit"));
+
+  assert.partialDeepStrictEqual(x, {
+    now: { summary: "7 per month in UTC", source: "change", origin: { id } },
+    until: "2027-01-31T13:00:00.000Z",
+    afterwards: { summary: "500 per month in UTC", source: "file", key: "under-pattern:*" },
+  });
+  assert.partialDeepStrictEqual(
+    [y!.now, z!.now],
+    [{ summary: "off", source: "change" }, { source: "policy" }],
+  );
+  assert.equal((await node.check(key, 3)).allowed, true, "more than y has");
+  assert.match(
+    await node.call<string>("GET", "/policies?format=yaml"),
+    /keep change #1: . key: .*"off": . "y"/,
+  );
+});
+
+test("a save with one wrong value changes nothing", async (context) => {
+  const node = await startWithRows(context);
+  const fine = { limits: [limit("x", 7)] };
+
+  for (const [set, problem] of [
+    [[fine, { plan: "gold" }], /400 set\[1\].plan must be/],
+    [[fine, { off: "w" }], /400 set\[1\].off must be the id of one of the key's limits/],
+    [[fine, { off: "x" }], /400 The limit x would get two values/],
+    [[{ off: "x" }, { off: "y" }, { off: "z" }], /400 .* at least one limit/],
+    [[], /400 set must be/],
+  ] as const) {
+    await assert.rejects(node.save({ key: "a", set }), problem);
+  }
+  assert.deepEqual(await node.changes(), []);
+});
+
+test("a colleague's edit of the same row is named, and one of another row is no conflict", async (context) => {
+  const node = await startWithRows(context);
+  const { revision } = await node.save({
+    key: "a",
+    set: [{ plan: "pro" }, { limits: [limit("x", 7)] }],
+  });
+  await node.save({ key: "a", remove: [{ setting: "plan" }], author: "Grace" });
+  const send = (request: object) =>
+    node.call("PUT", "/policies/api/settings", { key: "a", revision, ...request });
+
+  await assert.rejects(
+    send({ remove: [{ setting: "plan" }] }),
+    /404 The plan .* changed by Grace .* #2: removed/,
+  );
+  await assert.rejects(send({ set: [{ plan: "team", for: "1h" }] }), /409 .* changed by Grace/);
+  await assert.rejects(
+    node.undo({ id: `${revision}` }),
+    /409 .* changed by Grace .* Undo that change first/,
+  );
+  await send({ set: [{ limits: [limit("x", 8)] }] });
+  assert.deepEqual(await node.limitsOf("a"), [8, 2, 3]);
+});
+
+test("an override of one limit leaves the key's others, standing or temporary", async (context) => {
+  const node = await startWithRows(context);
+  await node.override({ key: "a", limits: [limit("x", 7)], for: "30d" });
+  await node.override({ key: "a", limits: [limit("y", 8)] });
+  await node.override({ key: "a", limits: [limit("z", 9)], for: "4s" });
+  assert.deepEqual(await node.limitsOf("a"), [7, 8, 9]);
+
+  node.timers.advance(5_000);
+  assert.deepEqual(await node.limitsOf("a"), [7, 8, 3]);
+});
