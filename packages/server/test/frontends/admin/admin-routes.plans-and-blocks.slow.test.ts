@@ -384,3 +384,17 @@ test("a limit of 0 is no block: explain denies only a request that has a cost in
       "Its plan is not on record, so this assumes that its requests name none.",
   );
 });
+
+test("explain has the counts of a blocked key, and none of an unlimited one", async (context) => {
+  const node = await start(context);
+  const limitsOfA = async () => (await node.explain({ policy: "api", key: "a" })).limits;
+  await node.check("a");
+
+  const block = await node.override({ key: "a", blocked: true });
+  assert.partialDeepStrictEqual(await limitsOfA(), [{ used: 1, limit: 1 }]);
+
+  await node.override({ key: "a", unlimited: true });
+  assert.deepEqual(await limitsOfA(), []);
+  await node.undo(block);
+  assert.deepEqual(await limitsOfA(), []);
+});
