@@ -1187,6 +1187,18 @@ cases:
     - { usage: { requests: [{ policy: billed }, { policy: many }] }, expect: { 0.limits.1.used: 100, 1.limits.0.used: 1 } }
     - { check: { requests: [{ policy: billed, cost: 100 }, { policy: many }], id: another }, expect: { source: local } }
 
+  a list whose answer was lost is not owed if its retry cannot be sent:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - *list-with-id
+    - service: refuse
+    - *list-with-id
+    - service: mend
+    - { ping: {}, eventually: true, expect: {} }
+    # The service has not run the first call, but the client cannot know that.
+    - { usage: { policy: billed }, expect: { limits.1.used: 0 } }
+
   a reservation that the fallback has settled counts once if it is repeated after the outage:
     - open: { url: [counted] }
     - { ping: {}, expect: {} }

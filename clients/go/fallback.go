@@ -48,7 +48,8 @@ func (f *fallback) decide(policies *catalog, call decisionCall, cause error) (*R
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	own := f.ownAnswers.find(call)
-	if own == nil {
+	isRetry := own != nil
+	if !isRetry {
 		own = f.take(policies, call, allRules, cause)
 		if call.method == methodPeek || !own.decision.Allowed {
 			own.hold.rollBackLocked()
@@ -65,7 +66,8 @@ func (f *fallback) decide(policies *catalog, call decisionCall, cause error) (*R
 
 	// The service may have charged the same call, and no unit may count twice. But one with a newID is cancelled there.
 	_, isLost := errors.AsType[lostAnswerError](cause)
-	mayBeCharged := isLost && call.newID == ""
+	// That goes for an earlier attempt too, unless the service can recognise its ID.
+	mayBeCharged := (isLost && call.newID == "") || (isRetry && !call.isSingleCheck())
 	if !own.isOwed && !mayBeCharged {
 		own.isOwed = true
 		own.hold.owed = f.owe(call, allRules)
@@ -127,9 +129,8 @@ func (f *fallback) count(call decisionCall, request Request, r rules) (Decision,
 // owe adds the units of an allowed call to the backlog. Those of a reservation wait in the result for its settlement.
 func (f *fallback) owe(call decisionCall, allRules []rules) *openReservation {
 	id, ttl := call.idAndTTL()
-	// The service can recognise only a single check by the ID of its sum.
 	var idOfSum string
-	if call.method != methodReserve && len(call.requests) == 1 {
+	if call.isSingleCheck() {
 		idOfSum = id
 	}
 
@@ -148,6 +149,11 @@ func (f *fallback) owe(call decisionCall, allRules []rules) *openReservation {
 		}
 	}
 	return nil
+}
+
+// isSingleCheck reports whether the service can recognise a call by the ID of its sum.
+func (call decisionCall) isSingleCheck() bool {
+	return call.method != methodReserve && len(call.requests) == 1
 }
 
 // correct counts the true cost of a reservation, whose estimate is in the last answer, until the service is back.

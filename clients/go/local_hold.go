@@ -10,10 +10,11 @@ import (
 
 // A localHold is the charges of a reservation that the fallback has granted during an outage. They never expire.
 type localHold struct {
-	mu      *sync.Mutex      // of the fallback, which guards the buckets
-	charges [][]charge       // by request
-	owed    *openReservation // nil unless the service is owed its final cost
-	isOpen  bool
+	mu          *sync.Mutex      // of the fallback, which guards the buckets
+	charges     [][]charge       // by request
+	owed        *openReservation // nil unless the service is owed its final cost
+	isOpen      bool
+	isCancelled bool // it was settled at no cost, as if its caller has left. A retry is then a new call
 }
 
 func (h *localHold) extend() (isHeld bool, err error) {
@@ -44,10 +45,10 @@ func (h *localHold) settle(settlement Settlement) (Receipt, error) {
 		return Receipt{Settled: true}, nil
 	}
 
-	h.isOpen = false
+	h.isOpen, h.isCancelled = false, settlement.Used == Units(0)
 	for i, charges := range h.charges {
 		for _, c := range charges {
-			c.bucket.Held -= c.amount
+			c.bucket.Held = max(0, c.bucket.Held-c.amount)
 			c.settle(settlement.usedBy(i))
 		}
 	}

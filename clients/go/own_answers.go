@@ -55,10 +55,11 @@ func (t *ownAnswers) find(call decisionCall) *ownAnswer {
 	if id, _ := call.idAndTTL(); id == "" || len(t.byCall) == 0 {
 		return nil
 	}
-	if entry := t.byCall[call.hash()]; entry != nil && time.Now().Before(entry.endsAt) {
-		return entry.answer
+	entry := t.byCall[call.hash()]
+	if entry == nil || time.Now().After(entry.endsAt) || entry.answer.hold.isCancelled {
+		return nil
 	}
-	return nil
+	return entry.answer
 }
 
 // add keeps the answer to a call with an ID, for the idTtl of its policies. That of a reservation also lasts its TTL.

@@ -27,10 +27,9 @@ function startNode(t: TestContext, replaced: Record<string, unknown>): Recipe {
   return node;
 }
 
-/** Starts two nodes with one table of postponed messages. Records their messages, and who made each decision. */
+/** Starts two nodes with one table of postponed messages. Records their messages. */
 function startTwoNodes(t: TestContext, url: string) {
   const inboxes = new Map(RECIPIENTS.map((to) => [to, [] as string[]]));
-  const sources = new Set<string>();
   const shared = {
     postponed: new Map(),
     send: async (to: string, text: string) => inboxes.get(to)!.push(text),
@@ -38,10 +37,10 @@ function startTwoNodes(t: TestContext, url: string) {
     createLimiter: (options: LimiterOptions) =>
       createLimiter({
         ...options,
-        telemetry: { onWarning() {}, onDecision: ({ source }) => void sources.add(source) },
+        telemetry: { onWarning() {} },
       }),
   };
-  return { nodes: [startNode(t, shared), startNode(t, shared)], inboxes, sources };
+  return { nodes: [startNode(t, shared), startNode(t, shared)], inboxes };
 }
 
 for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRedisCluster }))
@@ -52,7 +51,7 @@ for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRe
     const redis = await start();
     t.onTestFinished(() => redis.stop());
     const servers = "nodes" in redis ? redis.nodes : [redis];
-    const { nodes, inboxes, sources } = startTwoNodes(t, redis.url);
+    const { nodes, inboxes } = startTwoNodes(t, redis.url);
     const notifyAll = (text: string, index: number) =>
       RECIPIENTS.map((to) => nodes[index % 2]!.notify(to, text));
     const sendDigests = () => Promise.all(nodes.map((node) => node.sendDigests()));
@@ -61,9 +60,11 @@ for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRe
     const jobs = notifyAll(TEXTS[0]!, 0);
     await Promise.race(jobs);
     for (const { pid } of servers) process.kill(pid, "SIGSTOP");
-    sources.clear();
     jobs.push(...TEXTS.slice(1).flatMap(notifyAll));
-    await eventually(() => assert.match([...sources].join(), /fail-/));
+    for (const { limiter } of nodes) {
+      const status = await limiter.peek({ policy: "recipient", key: RECIPIENTS[0]! });
+      assert.equal(status.source, "fail-closed");
+    }
     for (const { pid } of servers) process.kill(pid, "SIGCONT");
     await Promise.all(jobs);
     await sendDigests();

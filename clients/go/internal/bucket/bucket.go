@@ -36,6 +36,8 @@ const (
 // Refill adopts the current settings of the limit, and subtracts the units that have returned since the last refill.
 // unitsPerWindow is the share of the limit that this process may use.
 func (b *Bucket) Refill(l limit.Spec, unitsPerWindow float64) {
+	// A reservation may never be settled, but its units return all the same.
+	b.Held = min(b.Held, int64(math.Ceil(b.Used)))
 	b.unitsPerWindow = unitsPerWindow
 	b.windowMs = l.WindowMs
 	b.isFixedWindow = l.IsFixedWindow()

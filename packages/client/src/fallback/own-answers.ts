@@ -17,7 +17,8 @@ interface Call {
 }
 
 interface OwnAnswer {
-  readonly decision: Decision;
+  /** Undefined if the service may have run the call. */
+  readonly decision: Decision | undefined;
   readonly endsAtUs: number;
   readonly bytes: number;
 }
@@ -28,15 +29,21 @@ export class OwnAnswers {
   readonly #byCall = new Map<string, OwnAnswer>();
   #bytes = 0;
 
-  /** Returns the decision of an earlier call with the same id and requests. */
+  /** Returns the decision of an earlier call with the same id and requests, if the client has owed its units. */
   find(call: Call): Decision | undefined {
-    const name = this.#byCall.size > 0 ? nameOf(call) : undefined;
-    const answer = name === undefined ? undefined : this.#byCall.get(name);
-    return answer && this.#clock.steady() < answer.endsAtUs ? answer.decision : undefined;
+    return this.#lookUp(call)?.decision;
   }
 
-  /** Call it if the client owes the units of a call. It ignores a call without an id. */
-  add(call: Call, decision: Decision, ttlMs: number): void {
+  /** Whether an earlier attempt was owed, or may have been charged. The call must then not be owed again. */
+  has(call: Call): boolean {
+    return this.#lookUp(call) !== undefined;
+  }
+
+  /**
+   * It ignores a call without an id.
+   * @param decision that of the fallback if the client owes its units; undefined if the service's answer is lost.
+   */
+  add(call: Call, decision: Decision | undefined, ttlMs: number): void {
     const name = nameOf(call);
     if (name === undefined) return;
 
@@ -50,6 +57,12 @@ export class OwnAnswers {
       if (this.#bytes <= MAX_BYTES && nowUs < endsAtUs) break;
       this.#remove(oldest);
     }
+  }
+
+  #lookUp(call: Call): OwnAnswer | undefined {
+    const name = this.#byCall.size > 0 ? nameOf(call) : undefined;
+    const answer = name === undefined ? undefined : this.#byCall.get(name);
+    return answer && this.#clock.steady() < answer.endsAtUs ? answer : undefined;
   }
 
   #remove(name: string): void {

@@ -75,6 +75,8 @@ class Bucket:
     def refill(self, limit: Limit, units_per_window: float) -> None:
         """Adopt the current settings of the limit, and return the units that have become due."""
         now = time.monotonic()
+        # A reservation may never be settled, but its units return all the same.
+        self.held = min(self.held, math.ceil(self.used))
         self.units_per_window = units_per_window
         self.window = limit["windowMs"] / 1000
         self.is_fixed_window = limit["algorithm"] == "fixed-window"

@@ -62,7 +62,8 @@ class Fallback:
             all_rules = [self._find_rules(catalog, request) for request in requests_in(body)]
             call = _Call(method, body, list(zip(requests_in(body), all_rules, strict=True)), is_overload)
             earlier = self._own_answers.find(body)
-            if earlier is not None and (earlier.is_owed or may_have_run):
+            # After a lost answer, only a single check can be owed, because the service recognises its id.
+            if earlier is not None and (earlier.is_owed or may_have_run or "requests" in body):
                 return earlier.decision
 
             hold = LocalHold(self._lock)
