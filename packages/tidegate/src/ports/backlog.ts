@@ -9,7 +9,7 @@ import type { HeldCommand, PolicyStore, RecordOptions, TakeCommand } from "./sto
 
 export type Debt = ChargeDebt | RefundDebt | SettlementDebt;
 
-interface DebtBase {
+export interface DebtBase {
   /** For each of its keys, the difference that it makes to the store's count. */
   parts: readonly OwedUnits[];
   /** When its oldest unit was served, in microseconds. */

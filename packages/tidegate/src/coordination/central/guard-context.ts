@@ -5,10 +5,12 @@ import type { SteadyClock } from "../../ports/clock.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
+import type { BacklogWriter } from "./backlog/backlog-writer.ts";
 import type { Circuits } from "./breaker/circuits.ts";
 import type { DenialCache } from "./denial-cache.ts";
 import type { FailureAnswers } from "./fallback/failure-answers.ts";
 import type { Fallback } from "./fallback/fallback.ts";
+import type { OwedSettlements } from "./fallback/owed-settlements.ts";
 import type { DividedPolicies } from "./nodes/divided-policies.ts";
 
 export interface GuardContext {
@@ -20,6 +22,10 @@ export interface GuardContext {
   readonly denials: DenialCache;
   /** Decides if the store does not answer, and hands its changes back afterwards. */
   readonly fallback: Fallback;
+  /** Keeps the settlements that the store has not answered. */
+  readonly settlements: OwedSettlements;
+  /** Sends the entries that the fallback owes the store. */
+  readonly backlog: BacklogWriter;
   /** The part of the fallback that changes only this node's memory. */
   readonly answers: FailureAnswers;
   /** Counts the nodes among which a limit is divided. */

@@ -40,9 +40,12 @@ export class SlowStoreFallback {
     for (const [index, part] of parts.entries()) {
       // In a Cluster, the server of another part may be down altogether.
       const circuit = store.route(part);
-      if (outcome.decisions[index]?.source === "cache") {
+      const decision = outcome.decisions[index];
+      // Beyond its limits, a shadow policy allows requests but charges nothing.
+      const isServed = outcome.decision.allowed && !decision?.shadow;
+      if (decision?.source === "cache") {
         if (!circuit.isUnreachable) store.background.recheckIfDue(part, circuit);
-      } else if (outcome.decision.allowed && part.cost > 0) {
+      } else if (isServed && part.cost > 0) {
         this.#chargeInBackground(part, circuit);
       }
     }

@@ -118,7 +118,6 @@ function decideParts(
   now: number,
 ): Verdict {
   for (let index = 0; index < answers.length; index += 1) {
-    // Gossip sets `deniedUs` if the units that a key has left belong to other nodes.
     findWait(steps, command, answers[index]!, command.deniedUs?.[index] ?? 0);
   }
   const verdict = answers.some(deniesTake) ? "denied" : "allowed";

@@ -108,9 +108,9 @@ export class TakeCommands {
 
     const answersInDebt = parts.map((part, index) => {
       const answer = this.#steps.peek(part, part.cost, now);
-      // Gossip may deny a part for which the local count has room, and then supplies the wait.
-      const gossipWaitUs = deniedUs?.[index] ?? 0;
-      return { ...answer, wait: answer.wait || gossipWaitUs };
+      // The caller may deny a part for which the local count has room, and then supplies the wait.
+      const givenWaitUs = deniedUs?.[index] ?? 0;
+      return { ...answer, wait: answer.wait || givenWaitUs };
     });
     return buildOutcome(parts, answersInDebt, now, "local");
   }

@@ -18,7 +18,7 @@ const NO_LOSS: Loss = { units: 0, refunds: 0, settlements: 0 };
 /** The rounds of the backlog have their own bound, so they take no room from requests in the server's send window. */
 const WEIGHT = 0;
 
-type SenderContext = Omit<GuardContext, "fallback">;
+type SenderContext = Omit<GuardContext, "fallback" | "settlements" | "backlog">;
 
 export class BacklogSender implements Sender {
   readonly isServerless: boolean;

@@ -32,7 +32,7 @@ import { shareOfPolicy } from "../../../policy/shares/node-share.ts";
 import { OwedUnits } from "../../../ports/owed-units.ts";
 import type { Part } from "../../../ports/store.ts";
 import { changeState, readState, replaceUnits } from "../../../stores/memory/state-access.ts";
-import { isCarried, isDoubtful } from "../backlog/entries.ts";
+import { isDoubtful } from "../backlog/entries.ts";
 import type { Circuits } from "../breaker/circuits.ts";
 import type { ProcessNode } from "../nodes/process-node.ts";
 import { countsInMemory } from "./fallback-counts.ts";
@@ -143,7 +143,7 @@ export class ContinuedCounts {
   #listOwed(part: Part, { withDoubtful }: { withDoubtful: boolean }): OwedUnits[] {
     return this.#node.backlog
       .entriesOf(part)
-      .filter((entry) => !isCarried(entry))
+      .filter((entry) => entry.kind !== "deferred")
       .filter((entry) => !isDoubtful(entry) || (withDoubtful && !entry.isWithdrawn))
       .flatMap(({ parts }) => parts)
       .filter(({ policy, key }) => policy.name === part.policy.name && key === part.key);

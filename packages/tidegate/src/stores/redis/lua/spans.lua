@@ -31,7 +31,7 @@ local function chargeSpan(limit, state, span, takesDebt)
   return 0
 end
 
--- Charges the units that still count, even beyond the limits. `unitsByLimit` receives their number.
+-- Charges the units that still count, by default even beyond the limits. `unitsByLimit` receives their number.
 function Spans.charge(key, listsByLimit, unitsByLimit)
   local before, lateByLimit = key.policy.keepsPeriods and LateUnits.measureCounts(key), {}
 

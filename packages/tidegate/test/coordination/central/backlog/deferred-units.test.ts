@@ -1,4 +1,4 @@
-// A node carries over the units that a slow store has no room for, and denies their key until the store has them.
+// A node defers the units that a slow store has no room for, and denies their key until the store has them.
 
 import assert from "node:assert/strict";
 import { slidingWindow } from "tidegate";
@@ -39,7 +39,7 @@ test("the excess counts in the next window, and only once in a quota", async () 
   assert.deepEqual(await used(), [10, 8 + 5 + 7]);
 });
 
-test("neither a list nor a request id gets past carried units", async () => {
+test("neither a list nor a request id gets past deferred units", async () => {
   const { limiter, timer } = await startOverdrawnNode();
   // The window is empty, but the node has yet to place its units in it.
   await timer.advanceMs(61_000);
@@ -64,6 +64,39 @@ test("closing hands them over", async () => {
   store.delay = undefined;
   await inOtherNode(async (other) => assert.equal((await other.usage(ada)).limits[0]!.used, 13));
   assert.deepEqual(losses, []);
+});
+
+test("a peek shows the denial", async () => {
+  const { limiter, timer } = await startOverdrawnNode();
+  await timer.advanceMs(61_000);
+
+  const { allowed, retryAfterMs } = await limiter.check(ada);
+  assert.partialDeepStrictEqual(await limiter.peek(ada), { allowed, retryAfterMs });
+  assert.equal(allowed, false);
+});
+
+test("a refund is set off against them", async () => {
+  const { limiter, timer, countAllowed } = await startOverdrawnNode();
+  await limiter.refund({ ...ada, cost: 3 });
+
+  await timer.advanceMs(80_000);
+  assert.equal(await countAllowed(11), 10);
+});
+
+test("larger limits end them", async () => {
+  const { limiter, countAllowed } = await startOverdrawnNode();
+  const limits = [slidingWindow({ limit: 100, window: "1m" }), monthly];
+  limiter.setPolicy("api", { limits, onStoreFailure: "local", timeout: 50 });
+
+  assert.equal(await countAllowed(20), 20);
+});
+
+test("denied requests that are charged lock a key out for a few windows only", async () => {
+  const { limiter, timer, countAllowed } = await startOverdrawnNode();
+  await limiter.check({ ...ada, cost: 500 }, { chargeDenied: true });
+
+  await timer.advanceMs(190_000);
+  assert.equal(await countAllowed(1), 1);
 });
 
 test("a reset ends them", async () => {
