@@ -14,6 +14,12 @@ export interface UpgradeStep {
 export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   {
     changelog: "give the file `access`",
+    file: "deploy/helm/values.yaml",
+    before: "config: |\n",
+    after: "config: |\n  access: { anonymous: { permissions: [check, reserve] } }\n",
+  },
+  {
+    changelog: "give the file `access`",
     file: "docs/recipes/regions.md",
     before: "host: 0.0.0.0\n",
     after: "host: 0.0.0.0\naccess: { anonymous: { permissions: [check, reserve] } }\n",
