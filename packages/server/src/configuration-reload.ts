@@ -109,10 +109,12 @@ export class Reloader {
     problems.set("file", []);
     problems.set("restart", this.#describeNeededRestarts(next));
 
+    const changedPolicies = findChangedPolicies(before.policies, policies.listFile());
+    void this.#node.control.termUpdates.addChangedPlans(changedPolicies);
     this.#node.reloadLog.record({
       node: this.#node.name,
       file: listFirstNames([...this.#changedFiles]) || loaded.file,
-      policies: findChangedPolicies(before.policies, policies.listFile()),
+      policies: changedPolicies,
       settings: this.#findChangedSettings(before.configuration, next),
     });
     this.#changedFiles.clear();

@@ -11,6 +11,7 @@ import type { Scope } from "tidegate-test-support/suite-scope";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { AdminKeyspace } from "../../../packages/control/src/cluster/admin-keyspace.ts";
 import { NodeList } from "../../../packages/control/src/cluster/node-list.ts";
+import { decodeLosses, ProcessLosses } from "../../../packages/server/src/node/billing/losses.ts";
 import type { History } from "../../../packages/server/src/node/history-resources.ts";
 import type { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import { dumpFolder, type FolderDump, restoreFolder } from "./folder-dump.ts";
@@ -184,26 +185,28 @@ export const redisOfServices: StoredFormat<RedisDump> = {
 
 const OWED_SINCE_MS = Date.UTC(2027, 0, 1);
 
-/** The entry of a node that owes units. */
+/** The entry of a node that has not said goodbye, which is a possible loss. */
 export const redisPayers: StoredFormat<RedisDump> = {
   async record(context) {
     const redis = await redisWith(context);
-    // A first heartbeat would drop an entry that is years old, so the node has sent one before.
-    await redis.client.zadd("tidegate:{admin}:payers", Date.now(), "web-1:8080");
-    await openNodeList(redis).announce(false);
+    const losses = new ProcessLosses();
+    losses.begin("web-1:8080");
+    const [{ text } = { text: "" }] = losses.listNews({ isDone: false }).added;
+    await redis.client.zadd("tidegate:{admin}:payers", OWED_SINCE_MS, text);
     return dumpRedis(redis, "*{admin}:payers");
   },
   async read(context, dump) {
-    const payers = await openNodeList(await redisWith(context, dump)).list();
-    assert.deepEqual([...payers], [["web-1:8080", OWED_SINCE_MS]]);
+    const stored = await openNodeList(await redisWith(context, dump)).losses(0);
+    assert.deepEqual(decodeLosses(stored, 0).losses, [
+      { kind: "process", node: "web-1:8080", fromMs: OWED_SINCE_MS, toMs: OWED_SINCE_MS },
+    ]);
   },
 };
 
 function openNodeList({ client }: RedisServer): NodeList {
   const send = (_key: string, [name, ...args]: readonly string[]) => client.call(name!, ...args);
   const keyspace = new AdminKeyspace({ send } as unknown as RedisCommands, "tidegate", () => false);
-  const node = { name: "web-1:8080", report: async () => "", owesSinceMs: () => OWED_SINCE_MS };
-  return new NodeList(keyspace, node, systemTimers);
+  return new NodeList(keyspace, { name: "web-2:8080", report: async () => "" }, systemTimers);
 }
 
 /** Lists the node of a dump's report as alive, since the list drops a node that has been silent for a minute. */

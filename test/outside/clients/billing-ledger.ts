@@ -27,12 +27,16 @@ export class Customer {
     this.key = key;
   }
 
-  /** A period has the plan of its last check. */
   charge(day: string, units: number): void {
+    this.#periodOn(day).used += units;
+    this.updateTerms(day);
+  }
+
+  /** A period keeps the plan with the largest limit that it has had since its first unit. */
+  updateTerms(day: string): void {
     const period = this.#periodOn(day);
-    period.used += units;
-    period.plan = this.plan;
-    period.limit = QUOTAS[this.plan] + period.granted;
+    const limit = QUOTAS[this.plan] + period.granted;
+    if (period.used > 0 && limit >= period.limit) Object.assign(period, { plan: this.plan, limit });
   }
 
   /** The units of a period that a move has closed count against the quota until its planned end. */

@@ -1,5 +1,6 @@
-// Two months of billing. The clients of all languages share 300 customers through two services, while the customers
-// change their terms, and Redis and the services fail. The exports must equal the test's own ledger, row by row.
+// Three months of billing. The clients of all languages share 300 customers through two services, while the customers
+// change their terms, and Redis and the services fail. The exports must equal the test's own ledger, row by row,
+// except for the losses that they name.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -10,8 +11,12 @@ import { eventually } from "tidegate-test-support/eventually";
 import { SEED } from "tidegate-test-support/seed";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { afterAll, type TestContext, test } from "vitest";
+import type { PossibleLoss } from "../../../packages/server/src/node/reports/usage-resources.ts";
 import { runHere } from "../../../packages/server/test/cli/support.ts";
-import { createAdminClient } from "../../../packages/server/test/service-support.ts";
+import {
+  createAdminClient,
+  createHttpClient,
+} from "../../../packages/server/test/service-support.ts";
 import { type BilledPeriod, Customer, type Plan, QUOTAS } from "./billing-ledger.ts";
 import { type Driver, startDrivers } from "./drivers.ts";
 import { ShiftedDeployment } from "./shifted-deployment.ts";
@@ -121,6 +126,10 @@ async function changeTerms(
     assert.equal(status, 200, text);
   }
 
+  for (const customer of moves) {
+    await edit("PUT", "overrides", { key: customer.key, billingDay: 15 });
+    customer.moveBillingDay(day, 15);
+  }
   for (const [plan, changed] of plans) {
     const keys = changed.map(({ key }) => key);
     await edit(
@@ -134,10 +143,7 @@ async function changeTerms(
     await edit("POST", "grants", { key: customer.key, units: 50 });
     customer.grant(day, 50);
   }
-  for (const customer of moves) {
-    await edit("PUT", "overrides", { key: customer.key, billingDay: 15 });
-    customer.moveBillingDay(day, 15);
-  }
+  for (const customer of customers) customer.updateTerms(day);
 
   const newest = async ({ adminPort }: { adminPort: number }) =>
     Object((await createAdminClient(adminPort)("GET", "/admin/v1/changes")).json).changes[0].id;
@@ -163,8 +169,9 @@ async function exportRange({ services }: ShiftedDeployment, from: string, to: st
     assert.equal(result.code, 0, result.stderr);
     return result;
   });
-  const rows: BilledPeriod[] = JSON.parse(stdout).rows;
-  return rows.map(describePeriod).sort();
+  const { rows, losses }: { rows: BilledPeriod[]; losses: PossibleLoss[] } = JSON.parse(stdout);
+  const named = losses.map(({ kind, from, to }) => `${kind} ${(from ?? to)!.slice(0, 10)}`);
+  return { rows: rows.map(describePeriod).sort(), named };
 }
 
 function describePeriod(period: BilledPeriod): string {
@@ -192,6 +199,34 @@ async function crossMidnight(deployment: ShiftedDeployment): Promise<void> {
   await awaitRecovery("2040-02-01");
 }
 
+/** A pod dies in an outage with its disk, and with 7 units that no ledger has. */
+async function losePod(deployment: ShiftedDeployment): Promise<void> {
+  const check = (cost: number) =>
+    createHttpClient(deployment.httpPorts[0]!)("POST", "/v1/check", {
+      policy: "api",
+      key: "lost",
+      cost,
+    });
+  await deployment.proxy.turn({ kind: "refuse" });
+  await awaitSource("fallback");
+  assert.partialDeepStrictEqual((await check(7)).json, { allowed: true, source: "fallback" });
+  await deployment.killPod(0);
+  await deployment.proxy.turn({ kind: "pass" });
+  await deployment.startService(0);
+}
+
+/** A client was cut off since the last day of February, and reports its units after that month has been billed. */
+async function reportLate({ httpPorts }: ShiftedDeployment, day: string): Promise<void> {
+  const ageMs = Date.parse(day) - Date.parse("2040-02-29");
+  const sums = group(7).map(({ key }) => ({ policy: "api", key, cost: 9, ageMs }));
+  const { json } = await createHttpClient(httpPorts[0]!)("POST", "/v1/report", {
+    id: "late",
+    sums,
+  });
+  assert.deepEqual(json, { rejected: [] });
+  for (const customer of group(7)) customer.charge(day, 9);
+}
+
 async function travelTo(deployment: ShiftedDeployment, day: string): Promise<void> {
   await deployment.stop();
   await deployment.start(`${day}T12:00:00Z`);
@@ -207,7 +242,7 @@ function listAboveThreshold(some: readonly Customer[]): string[] {
   );
 }
 
-test("the exports of two months equal the ledger", async (t) => {
+test("the exports of three months equal the ledger, except for what they name", async (t) => {
   const { url: receiver, webhooks } = await startReceiver(t);
   const webhook = { url: receiver, secret: `whsec_${btoa("a secret of 32 bytes for a test.")}` };
   const deployment = await ShiftedDeployment.create({ policies: { api: POLICY }, webhook });
@@ -263,16 +298,26 @@ test("the exports of two months equal the ledger", async (t) => {
   });
   for (let round = 0; round < 4; round += 1) await serveAll("2040-02-20");
 
-  await travelTo(deployment, "2040-03-20");
+  await losePod(deployment);
+
+  await travelTo(deployment, "2040-03-10");
+  const february = await exportRange(deployment, "2040-02-01", "2040-03-01");
+  await reportLate(deployment, "2040-03-10");
+  await awaitRecovery("2040-03-10");
+
+  await travelTo(deployment, "2040-04-02");
+  assert.deepEqual(await exportRange(deployment, "2040-02-01", "2040-03-01"), february);
   const billed = customers.flatMap(({ periods }) => periods).filter(({ used }) => used > 0);
-  for (const [from, to] of [
-    ["2040-01-01", "2040-02-01"],
-    ["2040-02-01", "2040-03-01"],
-    ["2040-03-01", "2040-03-20"],
+  for (const [from, to, named] of [
+    ["2040-01-01", "2040-02-01", ["before 2040-01-10"]],
+    ["2040-02-01", "2040-03-01", ["process 2040-02-20"]],
+    // The periods of those who are billed on the 15th have begun before the loss.
+    ["2040-03-01", "2040-04-01", ["process 2040-02-20"]],
   ] as const) {
     const ended = billed.filter(({ periodEnd }) => periodEnd > from && periodEnd <= to);
     assert.ok(ended.length > 0);
-    assert.deepEqual(await exportRange(deployment, from, to), ended.map(describePeriod).sort());
+    const rows = ended.map(describePeriod).sort();
+    assert.deepEqual(await exportRange(deployment, from, to), { rows, named });
   }
 
   const dueLater = listAboveThreshold(customers).filter((name) => !name.endsWith("2040-02-01"));

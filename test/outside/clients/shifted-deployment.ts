@@ -1,8 +1,8 @@
-// Two services on one Redis, whose wall clocks libfaketime sets to another date. Their data outlasts a restart, so a
-// test travels through time by stopping all three, and starting them at a later date.
+// Services on one Redis, whose wall clocks libfaketime sets to another date. Their data outlasts a restart, so a
+// test travels through time by stopping all, and starting them at a later date.
 
 import assert from "node:assert/strict";
-import { globSync } from "node:fs";
+import { globSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type FaultProxy, startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
@@ -23,19 +23,21 @@ export class ShiftedDeployment {
   /** Between the services and Redis. */
   readonly proxy: FaultProxy;
   readonly httpPorts: readonly number[];
-  readonly #settings: object;
+  /** Those of the next start of a service. */
+  settings: object;
   readonly #folder = temporaryFolder("deployment");
   readonly #redisFolder = temporaryFolder("redis");
   #redis: RedisServer | undefined;
   #offsetMs = 0;
 
-  static async create(settings: object): Promise<ShiftedDeployment> {
+  static async create(settings: object, services = 2): Promise<ShiftedDeployment> {
     const proxy = await startFaultProxy({ target: await freePort() });
-    return new ShiftedDeployment(settings, proxy, [await freePort(), await freePort()]);
+    const httpPorts = await Array.fromAsync({ length: services }, () => freePort());
+    return new ShiftedDeployment(settings, proxy, httpPorts);
   }
 
   private constructor(settings: object, proxy: FaultProxy, httpPorts: number[]) {
-    this.#settings = { ...settings, store: `redis://127.0.0.1:${proxy.port}` };
+    this.settings = { store: `redis://127.0.0.1:${proxy.port}`, ...settings };
     this.proxy = proxy;
     this.httpPorts = httpPorts;
   }
@@ -69,8 +71,14 @@ export class ShiftedDeployment {
     const data = { directory: join(this.#folder, `service-${index}`) };
     // The process inherits them.
     for (const [name, value] of Object.entries(this.#variables())) vi.stubEnv(name, value);
-    const yaml = JSON.stringify({ ...this.#settings, data });
+    const yaml = JSON.stringify({ ...this.settings, data });
     this.services[index] = await restartTidegate(yaml, this.httpPorts[index]!);
+  }
+
+  /** Kills a service as Kubernetes kills a pod: its disk goes with it. */
+  async killPod(index: number): Promise<void> {
+    await this.services[index]!.stop();
+    rmSync(join(this.#folder, `service-${index}`), { recursive: true });
   }
 
   async close(): Promise<void> {

@@ -65,6 +65,15 @@ test("an API server accepts the commands of the page", () =>
     }),
   ));
 
+test("an API server accepts the CronJob that sends the usage", { tags: "release" }, () =>
+  followPage("docs/recipes/plans.md", (terminal, block) =>
+    inCluster(terminal, async (run) => {
+      await terminal.write("job.yaml", block("kind: CronJob"));
+      assert.match(await run("kubectl apply -f job.yaml"), /send-usage created/);
+    }),
+  ),
+);
+
 test("an upgrade with wrong settings fails with the reason, and changes nothing", {
   tags: "release",
 }, async (context) => {

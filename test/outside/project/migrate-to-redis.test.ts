@@ -5,7 +5,7 @@ import { followPage } from "tidegate-test-support/follow-page";
 import { test } from "vitest";
 import { REDIS, STORE, serviceIn } from "./service-with-data.ts";
 
-test("a service that moves to Redis keeps its blocks, and starts new counts", () =>
+test("a service that moves to Redis keeps its blocks and its counts", () =>
   followPage("docs/backup.md", async (terminal, block) => {
     const service = serviceIn(terminal);
     await terminal.write("tidegate.yaml", block(STORE).replace(STORE, ""));
@@ -18,6 +18,6 @@ test("a service that moves to Redis keeps its blocks, and starts new counts", ()
     await terminal.start(REDIS, "6379");
     const log = await service.start();
     await service.expectEveBlocked();
-    await service.expectSpent(0);
-    assert.match(log(), /counts in .* are ignored/);
+    await service.expectSpent(40_000);
+    assert.match(log(), /moved the saved counts into Redis/);
   }));

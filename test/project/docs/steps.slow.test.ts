@@ -15,6 +15,7 @@ import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import type { Terminal } from "tidegate-test-support/terminal";
 import { test } from "vitest";
 import { POLICIES } from "../../../packages/server/test/config/support.ts";
+import { startReceiver } from "../../../packages/server/test/node/webhook/support.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 import { listedPaths } from "./listed-paths.ts";
 
@@ -119,6 +120,25 @@ test(
       assert.match(await terminal.run("tidegate config check imported.yaml"), /edge\.user/);
     }),
 );
+
+test("the nightly job sends the periods of the last week", async (context) => {
+  const receiver = await startReceiver(context);
+  await followPage("docs/recipes/plans.md", async (terminal, block) => {
+    await terminal.write("tidegate.yaml", block("policies:\n"));
+    await terminal.start("tidegate serve", ADMIN_PORT);
+
+    // Today's range is not final in the first two minutes of the day.
+    const script = block("# send-usage.sh").replace("date -u +", "date -u -d yesterday +");
+    await terminal.write("send-usage.sh", script.replaceAll("/tmp/", ""));
+    await terminal.run(
+      `ADMIN_URL=http://127.0.0.1:8082 BILLING_URL=${receiver.url} sh send-usage.sh`,
+    );
+
+    const { from, to, rows, losses } = JSON.parse(receiver.received[0]!.body);
+    assert.equal(Date.parse(to) - Date.parse(from), 6 * 86_400_000);
+    assert.partialDeepStrictEqual({ rows, losses }, { rows: [], losses: [{ kind: "before" }] });
+  });
+});
 
 test("a wrong configuration gives the errors of the page", () =>
   followPage("docs/configuration.md", async (terminal, block) => {

@@ -80,8 +80,8 @@ export interface OwnNode {
   readonly replica: LogReplica;
   /** Returns the report of this node, as JSON. */
   report(): Promise<string>;
-  /** Returns when it served the oldest unit that Redis lacks. Absent if the node cannot owe units beyond its stop. */
-  readonly owesSinceMs?: (() => number | undefined) | undefined;
+  /** Only for a node of the service. */
+  readonly listLossNews?: ((options: { readonly isLeaving: boolean }) => LossNews) | undefined;
   /** Returns steps of its history. Absent or undefined if it records none. */
   steps?(page: StepPage): Promise<readonly string[]> | undefined;
 }
@@ -89,11 +89,23 @@ export interface OwnNode {
 /** By the name of a node; undefined if it did not answer. */
 export type PeerAnswers<Value> = ReadonlyMap<string, Value | undefined>;
 
-/** The nodes that may owe units of an outage. One stays until it stops without a debt, or an operator removes it. */
-export interface Payers {
-  /** Returns, by the name of each node, the time up to which Redis has all its units. */
-  list(): Promise<Map<string, number>>;
-  forget(names: readonly string[]): Promise<void>;
+/** A node's changes to the record of possible losses in Redis. Sending them twice does no harm. */
+export interface LossNews {
+  /** For how long an entry stays. */
+  readonly keepMs: number;
+  /** Since when periods have been kept, in case Redis has no such time yet. Default: now. */
+  readonly keptSinceMs?: number | undefined;
+  /** An entry without a time gets that of Redis. */
+  readonly added: readonly { readonly text: string; readonly atMs?: number }[];
+  readonly removed: readonly string[];
+  /** Called when Redis has them. */
+  confirm(): void;
+}
+
+export interface StoredLosses {
+  /** Undefined before the first heartbeat. */
+  readonly keptSinceMs: number | undefined;
+  readonly entries: readonly { readonly text: string; readonly atMs: number }[];
 }
 
 export interface Cluster {
@@ -107,8 +119,8 @@ export interface Cluster {
   missing?(): string[];
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
   reports(): Promise<PeerAnswers<string>>;
-  /** Only with Redis. */
-  readonly payers?: Payers;
+  /** Returns the possible losses from a time on; only with Redis. */
+  losses?(fromMs: number): Promise<StoredLosses>;
   /** The history that all nodes write to; only with Redis. */
   readonly steps?: StepStore;
   /** Returns the steps of each peer, except those in `skipped`; undefined for a peer that does not answer. */
@@ -118,9 +130,6 @@ export interface Cluster {
 
 /** Interval at which a node reads the primary. */
 export const POLL_MS = 250;
-
-/** Owed units that are older no longer matter: this is longer than any period lasts and is then kept. */
-export const MAX_DEBT_AGE_MS = 826 * 86_400_000;
 
 /** Returns the cluster of a node without Redis and peers. */
 export function singleNode({ replica }: OwnNode): Cluster {

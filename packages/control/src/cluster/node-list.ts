@@ -1,24 +1,18 @@
 // The list in Redis of the nodes that share it. Each node renews its entry with a heartbeat. While a dashboard is
 // watching, each also stores its report, a JSON document about its state and traffic.
 //
-// A silent node leaves that list after a minute, although it may still owe units of an outage. So the nodes of the
-// service are also in a second list, the payers, which a bill must wait for.
+// The heartbeats of the service also update the record of possible losses, so that it needs no calls of its own.
 
 import { sleep, type Timers } from "../base/timers.ts";
 import type { AdminKeyspace } from "./admin-keyspace.ts";
-import {
-  MAX_DEBT_AGE_MS,
-  type OwnNode,
-  type Payers,
-  type PeerAnswers,
-  POLL_MS,
-} from "./cluster.ts";
-import { HEARTBEAT, LIST_PAYERS, REMOVE_NODES, WATCH_NODES } from "./lua/scripts.ts";
+import { type OwnNode, type PeerAnswers, POLL_MS, type StoredLosses } from "./cluster.ts";
+import { HEARTBEAT, LIST_LOSSES, WATCH_NODES } from "./lua/scripts.ts";
 
 const HEARTBEAT_EVERY_MS = 10_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
-const BOTH_LISTS = ["nodes", "payers"];
+/** The record of losses has the name under which Tidegate 0.3 has listed its nodes. */
+const KEYS = ["nodes", "payers", "kept-since"];
 
 /** After a call of reports(), all nodes store their reports for this long. */
 const WATCH_TTL_MS = 30_000;
@@ -27,9 +21,9 @@ const REPORT_TTL_MS = 5_000;
 /** If the watch has just begun, the other nodes need a moment for their first report. */
 const FIRST_REPORT_RETRIES = 6;
 
-type ReportingNode = Pick<OwnNode, "name" | "report" | "owesSinceMs">;
+type ReportingNode = Pick<OwnNode, "name" | "report" | "listLossNews">;
 
-export class NodeList implements Payers {
+export class NodeList {
   readonly #keyspace: AdminKeyspace;
   readonly #node: ReportingNode;
   readonly #timers: Timers;
@@ -47,7 +41,7 @@ export class NodeList implements Payers {
 
   /** Stores the report and the heartbeat of this node, if they are due. */
   async announce(isWatched: boolean): Promise<void> {
-    const { name, report, owesSinceMs } = this.#node;
+    const { name, report } = this.#node;
     const keyspace = this.#keyspace;
     const nowMs = this.#timers.now();
 
@@ -60,33 +54,32 @@ export class NodeList implements Payers {
     const heartbeatEveryMs = isWatched ? REPORT_EVERY_MS : HEARTBEAT_EVERY_MS;
     if (!this.#hasLeft && nowMs - this.#heartbeatAtMs >= heartbeatEveryMs) {
       this.#heartbeatAtMs = nowMs;
-      const asPayer = owesSinceMs === undefined ? [] : [MAX_DEBT_AGE_MS, owesSinceMs() ?? ""];
-      this.#nodeNames = await keyspace.runScript(HEARTBEAT, BOTH_LISTS, [
-        name,
-        NODE_TTL_MS,
-        ...asPayer,
-      ]);
+      await this.#sendHeartbeat({ isLeaving: false });
     }
   }
 
-  /** Ends the heartbeats, and removes this node. It stays a payer if it owes units. */
-  async leave(): Promise<void> {
-    const { name, owesSinceMs } = this.#node;
+  /** Ends the heartbeats, and removes this node. */
+  leave(): Promise<void> {
     this.#hasLeft = true;
-    const lists = owesSinceMs?.() === undefined ? BOTH_LISTS : ["nodes"];
-    await this.#keyspace.runScript(REMOVE_NODES, lists, [name]);
+    return this.#sendHeartbeat({ isLeaving: true });
   }
 
-  async list(): Promise<Map<string, number>> {
-    const reply = await this.#keyspace.runScript<string[]>(LIST_PAYERS, BOTH_LISTS, []);
-    const payers = new Map<string, number>();
-    for (let index = 0; index < reply.length; index += 2)
-      payers.set(String(reply[index]), Number(reply[index + 1]));
-    return payers;
+  async #sendHeartbeat({ isLeaving }: { isLeaving: boolean }): Promise<void> {
+    const news = this.#node.listLossNews?.({ isLeaving });
+    const args = [this.#node.name, NODE_TTL_MS, String(isLeaving)];
+    if (news !== undefined) args.push(JSON.stringify(news));
+    this.#nodeNames = await this.#keyspace.runScript(HEARTBEAT, KEYS, args);
+    news?.confirm();
   }
 
-  async forget(names: readonly string[]): Promise<void> {
-    await this.#keyspace.runScript(REMOVE_NODES, BOTH_LISTS, names);
+  async losses(fromMs: number): Promise<StoredLosses> {
+    const reply = await this.#keyspace.runScript<[string, string[]]>(LIST_LOSSES, KEYS, [fromMs]);
+    const [keptSince, scored] = reply;
+    const entries = [];
+    for (let index = 0; index < scored.length; index += 2) {
+      entries.push({ text: scored[index]!, atMs: Number(scored[index + 1]) });
+    }
+    return { keptSinceMs: keptSince === "" ? undefined : Number(keptSince), entries };
   }
 
   /** Starts or renews the watch, and returns the reports of the other nodes. */

@@ -10,8 +10,8 @@ import type {
   LogReplica,
   LogWrite,
   OwnNode,
-  Payers,
   PeerAnswers,
+  StoredLosses,
 } from "./cluster.ts";
 import { NodeList } from "./node-list.ts";
 import { RedisLog, type RedisUsage } from "./redis-log.ts";
@@ -22,14 +22,13 @@ export { AdminKeyspace };
 
 const LEAVE_TIMEOUT_MS = 200;
 
-type RedisNode = Pick<OwnNode, "name" | "report" | "owesSinceMs"> & RedisUsage;
+type RedisNode = Pick<OwnNode, "name" | "report" | "listLossNews"> & RedisUsage;
 
 export class ThroughRedis implements Cluster, LogReplica {
   readonly name = "Redis";
   /** Slower than the default, because providers bill each command. A change still arrives within a second. */
   readonly pollMs = 800;
   readonly steps: StepStore;
-  readonly payers: Payers;
   /** When Redis last answered a read of the log. */
   answeredAtMs = Number.NEGATIVE_INFINITY;
   readonly #redis: RedisCommands;
@@ -49,7 +48,6 @@ export class ThroughRedis implements Cluster, LogReplica {
     this.#keyspace = new AdminKeyspace(redis, prefix, hasOutage);
     this.#log = new RedisLog(this.#keyspace, node);
     this.#nodes = new NodeList(this.#keyspace, node, timers);
-    this.payers = this.#nodes;
     this.#timers = timers;
     this.steps = redisSteps(this.#keyspace);
   }
@@ -80,6 +78,10 @@ export class ThroughRedis implements Cluster, LogReplica {
 
   reports(): Promise<PeerAnswers<string>> {
     return this.#nodes.reports();
+  }
+
+  losses(fromMs: number): Promise<StoredLosses> {
+    return this.#nodes.losses(fromMs);
   }
 
   /** Runs a script of another feature on the key with this name. */

@@ -4,6 +4,7 @@
 import type { Limiter, Requests } from "../limiter.ts";
 import { memoize } from "../platform/memoize.ts";
 import type { Policy } from "../policy/policy.ts";
+import { MAX_TIMEOUT_MS } from "../policy/policy-settings.ts";
 import { contextOf, registerContext } from "./call-context.ts";
 import { createChecks } from "./checks.ts";
 import { createKeyCalls } from "./key-calls.ts";
@@ -23,6 +24,11 @@ export function withDefaultTimeout(limiter: Limiter, timeoutMs: number): Limiter
   const view = { ...limiter, ...createChecks(context), ...createKeyCalls(context) };
   registerContext(view, context);
   return view;
+}
+
+/** Returns such a view for work that no request waits for, which must succeed even if the store is far away. */
+export function withLongTimeout(limiter: Limiter): Limiter {
+  return withDefaultTimeout(limiter, MAX_TIMEOUT_MS);
 }
 
 /**

@@ -35,6 +35,17 @@ export function readChosenLimits(choice: string): LimitChoice {
   return isListChoice(limits) ? { limits: JSON.parse(limits) } : { plan: limits };
 }
 
+/** Returns every field by which the request of a record has chosen its limits. A new field fails to compile here. */
+export function readChosenRequest(
+  choice: string,
+  owner: Pick<Grant, "policy" | "key">,
+): LimitChoice {
+  const { plan, limits } = readChosenLimits(choice);
+  const grants = readChosenGrants(choice, owner);
+  const billingDay = splitChoice(choice).billingDay || undefined;
+  return { plan, limits, grants, billingDay } satisfies Record<keyof LimitChoice, unknown>;
+}
+
 /** Returns grants that raise the limits of a key like those in its record. */
 export function readChosenGrants(
   choice: string,

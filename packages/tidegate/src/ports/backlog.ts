@@ -38,10 +38,17 @@ export interface SettlementDebt extends DebtBase {
   readonly command: HeldCommand;
 }
 
+/** Units of one policy that a bill will lack, or refunds that it will not show. The times are in microseconds. */
+export interface DroppedUnits {
+  readonly policy: string;
+  readonly units: number;
+  /** When the oldest was served, and when the last was dropped. */
+  readonly from: number;
+  readonly to: number;
+}
+
 /** One limiter's view of the backlog. */
 export interface LimiterBacklog {
-  /** When the oldest owed unit was served, in microseconds; undefined if nothing is owed. */
-  owedSince(): number | undefined;
   /** Adds a debt that has a record, unless it is there already. Returns false if there is no room. */
   add(debt: Debt): boolean;
   /** Sends the entries of the debts' keys. Resolves when the store has them, or at the timeout of their policies. */
@@ -50,9 +57,13 @@ export interface LimiterBacklog {
   list(options: { readonly isFinal: boolean }): Debt[];
   /** From now on, close() keeps the entries that it cannot send, instead of reporting them as lost. */
   keepAtClose(): void;
+  /** Warns of units that will never be sent, and adds them to the next takeDropped(). */
+  reportDropped(policy: string, units: number, since: number): void;
+  /** Returns the units that were dropped since the last call, under limits that keep their periods. */
+  takeDropped(): DroppedUnits[];
 }
 
 /** Returns undefined for a store that cannot fail. */
-export function backlogOf(store: PolicyStore): LimiterBacklog | undefined {
-  return (store as { readonly backlog?: LimiterBacklog }).backlog;
+export function backlogOf(store: PolicyStore | undefined): LimiterBacklog | undefined {
+  return (store as { readonly backlog?: LimiterBacklog } | undefined)?.backlog;
 }

@@ -1,14 +1,11 @@
--- Records that a node is alive, and returns the names of all live nodes. A node's score is its last heartbeat.
---
--- A node that saves the units of an outage also enters the set of payers. Its score there is the time up to which Redis
--- has all its units. That entry outlasts the node's silence.
+-- Records that a node is alive, or that it leaves, and returns the names of all live nodes. A node's score is its last
+-- heartbeat. A node of the service also brings its news for the record of possible losses.
 
+local Losses = require('losses')
 local SortedSet = require('sorted-set')
 
-local nodesKey, payersKey = KEYS[1], KEYS[2]
-local name, ttlMs = ARGV[1], ARGV[2]
--- Only a payer passes these. `owesSinceMs` is nil if it owes nothing.
-local payerTtlMs, owesSinceMs = ARGV[3], tonumber(ARGV[4] or '')
+local nodesKey, lossesKey, keptSinceKey = KEYS[1], KEYS[2], KEYS[3]
+local name, ttlMs, isLeaving, news = ARGV[1], ARGV[2], ARGV[3] == 'true', ARGV[4]
 
 local _, failure = SortedSet.repair(nodesKey)
 if failure then
@@ -16,16 +13,11 @@ if failure then
 end
 
 local nowMs = redis.call('TIME')[1] * 1000
-redis.call('ZADD', nodesKey, nowMs, name)
+redis.call('ZADD', nodesKey, isLeaving and 0 or nowMs, name)
 redis.call('ZREMRANGEBYSCORE', nodesKey, 0, nowMs - ttlMs)
 redis.call('PEXPIRE', nodesKey, ttlMs)
 
-if payerTtlMs then
-  SortedSet.repair(payersKey)
-  local isNew = redis.call('ZADD', payersKey, math.min(nowMs, owesSinceMs or nowMs), name) == 1
-  if isNew then
-    redis.call('ZREMRANGEBYSCORE', payersKey, 0, nowMs - payerTtlMs)
-  end
-  redis.call('PEXPIRE', payersKey, payerTtlMs)
+if news then
+  Losses.update(lossesKey, keptSinceKey, cjson.decode(news), nowMs)
 end
 return redis.call('ZRANGE', nodesKey, 0, -1)

@@ -54,12 +54,14 @@ export async function usage(client: AdminClient, policy: string): Promise<string
 
   // Buffers lie outside the heap, so its size does not limit the output.
   const parts: Buffer[] = [];
+  const losses = new Map(first.losses?.map((loss) => [loss.detail, loss]));
   await withProgress(stderr, async (reportProgress) => {
     let done = 0;
     for (const batch of splitIntoBatches(keys)) {
       const report = await readBatch(batch);
       if (report.to !== range.to) throw new Error("a period has ended meanwhile; export it again");
 
+      for (const loss of report.losses ?? []) losses.set(loss.detail, loss);
       if (report.rows.length > 0) parts.push(Buffer.from(writeRows(report.rows)));
       done += batch.length;
       reportProgress(`reading ${formatNumber(keys.length)} keys`, done / keys.length);
@@ -72,7 +74,10 @@ export async function usage(client: AdminClient, policy: string): Promise<string
     );
   }
 
-  const head = printable(JSON.stringify({ policy, ...range })).slice(0, -1);
+  for (const detail of losses.keys()) stderr.write(`possible loss: ${printable(detail)}\n`);
+
+  const ofRange = range.to === undefined ? {} : { ...range, losses: [...losses.values()] };
+  const head = printable(JSON.stringify({ policy, ...ofRange })).slice(0, -1);
   stdout.write(json ? `${head},"rows":[` : writeCsvLine(columns));
   for (const [index, part] of parts.entries()) {
     stdout.write((json && index > 0 ? "," : "") + part.toString());

@@ -64,6 +64,10 @@ export class SavedCounts {
     return this.#damage === undefined ? this.#options.database.loss : "the database is damaged";
   }
 
+  get hasStarted(): boolean {
+    return this.#running !== undefined;
+  }
+
   /** Loads all that can be read. No error of the disk makes it fail. */
   async load(): Promise<void> {
     const { database, logger } = this.#options;

@@ -2,6 +2,7 @@
 
 import * as v from "valibot";
 import {
+  about,
   count,
   integer,
   listOf,
@@ -45,6 +46,19 @@ const usageRow = resource("UsageRow", {
   ),
 });
 
+const possibleLoss = resource("PossibleLoss", {
+  kind: about(
+    v.picklist(["process", "dropped", "before"]),
+    "A process that has ended without a goodbye or is cut off, units that a node has dropped, or the time before the " +
+      "store kept periods.",
+  ),
+  detail: text("The same as a sentence."),
+  node: v.optional(text()),
+  from: v.optional(time("For a process: the last sign of it.")),
+  to: v.optional(time()),
+  units: v.optional(count("How many were dropped.")),
+});
+
 export const usageReport = resource("UsageReport", {
   rows: listOf(
     usageRow,
@@ -58,6 +72,12 @@ export const usageReport = resource("UsageReport", {
       "The limits that have no rows, because their periods are not kept back to `from`.",
     ),
   ),
+  losses: v.optional(
+    listOf(
+      possibleLoss,
+      "Why units may be missing from the range, or from the periods in the rows.",
+    ),
+  ),
   finalInMs: v.optional(
     count("The time until the range is final. Until then, only a request without keys succeeds."),
   ),
@@ -68,5 +88,6 @@ export const keyList = resource("KeyList", {
 });
 
 export type UsageRow = v.InferOutput<typeof usageRow>;
+export type PossibleLoss = v.InferOutput<typeof possibleLoss>;
 export type UsageReport = v.InferOutput<typeof usageReport>;
 export type KeyList = v.InferOutput<typeof keyList>;

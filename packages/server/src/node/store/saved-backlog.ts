@@ -2,7 +2,8 @@
 // those of the last seconds. Each saved entry has the id under which Redis counts it once.
 //
 // A node that stops may never start on its database again, as after an overlapping deployment or a change of its port.
-// So the nodes of a data directory take over the backlogs in databases that are no longer in use.
+// So the nodes of a data directory take over the backlogs in databases that are no longer in use. A backlog
+// from an orderly stop has the ids of its processes, which are then no longer a possible loss.
 
 import { dirname } from "node:path";
 import type { Limiter } from "tidegate";
@@ -15,8 +16,9 @@ import {
   type SavedDebt,
   saveDebt,
 } from "tidegate/internal/service";
-import { MAX_DEBT_AGE_MS } from "tidegate-control";
+import type { LossNews } from "tidegate-control";
 import { inSlices, type Logger, mapSteps, type Timers, toMs } from "tidegate-control/base";
+import { KEEP_MS, ProcessLosses } from "../billing/losses.ts";
 import { nodeFoldersIn } from "../data-settings.ts";
 import type { Database } from "../database/database.ts";
 
@@ -24,17 +26,25 @@ import type { Database } from "../database/database.ts";
 const ROW = "backlog";
 const SAVE_EVERY_MS = 2_000;
 
+interface SavedRow {
+  readonly format: number;
+  readonly entries: readonly SavedDebt[];
+  readonly processes?: readonly string[];
+}
+
 interface BacklogParts {
   readonly limiter: Limiter;
   /** Names the store and its prefix. Only a node with the same one may take the backlog over. */
   readonly storeName: string;
   /** Undefined if no keys may be saved. */
   readonly database: Database | undefined;
+  readonly hasOutage: () => boolean;
   readonly timers: Timers;
   readonly logger: Logger;
 }
 
 export class SavedBacklog {
+  readonly losses = new ProcessLosses();
   readonly #parts: BacklogParts;
   #backlog: LimiterBacklog | undefined;
   /** The saved entries that wait for their policy, as from xDS, or for room in the backlog. */
@@ -48,23 +58,17 @@ export class SavedBacklog {
     this.#parts = parts;
   }
 
-  /** When the oldest owed unit was served, in milliseconds on the wall clock; undefined if nothing is owed. */
-  get owesSinceMs(): number | undefined {
-    const sinceUs = this.#findBacklog()?.owedSince();
-    return sinceUs === undefined ? undefined : Math.floor(sinceUs / 1_000);
+  /** Returns what a heartbeat or the goodbye must bring to Redis. */
+  listLossNews({ isLeaving }: { isLeaving: boolean }): LossNews {
+    this.#collectDropped();
+    return this.losses.listNews({ isDone: isLeaving && this.#countEntries() === 0 });
   }
 
-  /** The same for the restored entries that still wait. It is by policy, because one may never return. */
-  get waitingSinceMs(): [policy: string, sinceMs: number][] | undefined {
-    const byPolicy = new Map<string, number>();
-    for (const { since, sums } of this.#unplaced) {
-      for (const sum of sums) {
-        const [policy = ""] = sum.policy.split("/");
-        const sinceMs = Math.floor(since / 1_000);
-        byPolicy.set(policy, Math.min(byPolicy.get(policy) ?? sinceMs, sinceMs));
-      }
+  #collectDropped(): void {
+    for (const { policy, units, from, to } of this.#findBacklog()?.takeDropped() ?? []) {
+      const times = { fromMs: Math.floor(from / 1_000), toMs: Math.ceil(to / 1_000) };
+      this.losses.add({ kind: "dropped", node: this.losses.node, policy, units, ...times });
     }
-    return byPolicy.size === 0 ? undefined : [...byPolicy];
   }
 
   /**
@@ -73,7 +77,7 @@ export class SavedBacklog {
    */
   async restore(database: Database): Promise<boolean> {
     const saved = await database
-      .readMeta<{ format: number; entries: SavedDebt[] }>(ROW)
+      .readMeta<SavedRow>(ROW)
       .then((row) => {
         if (row && row.format !== BACKLOG_FORMAT) throw new Error("it is from a newer version");
         return row;
@@ -83,12 +87,15 @@ export class SavedBacklog {
 
     this.#isOnDisk = true;
     // The service from which a backup was taken has sent these entries since.
-    if (database.loss === undefined) this.#add(saved.entries);
+    if (database.loss === undefined) this.#add(saved);
     return true;
   }
 
-  #add(entries: readonly SavedDebt[]): void {
-    const oldestUs = 1_000 * (toMs(this.#parts.timers.timestamp()) - MAX_DEBT_AGE_MS);
+  #add({ entries, processes = [] }: SavedRow): void {
+    this.losses.succeed(processes);
+    if (entries.length === 0) return;
+
+    const oldestUs = 1_000 * (toMs(this.#parts.timers.timestamp()) - KEEP_MS);
     this.#unplaced = [...this.#unplaced, ...entries.filter(({ since }) => since > oldestUs)];
     this.#place();
     this.#parts.logger.info({ entries: entries.length }, "restored the backlog of an outage");
@@ -123,6 +130,7 @@ export class SavedBacklog {
   async close(): Promise<boolean> {
     const { database, logger } = this.#parts;
     await this.#saving;
+    this.#collectDropped();
     const entries = this.#list({ isFinal: true }).length;
 
     const failure = await this.#save({ isFinal: true }).then(
@@ -152,6 +160,10 @@ export class SavedBacklog {
     return this.#findBacklog()?.list(options) ?? [];
   }
 
+  #countEntries(): number {
+    return this.#list({ isFinal: true }).length + this.#unplaced.length;
+  }
+
   /** The beginning of the row. */
   get #head(): string {
     return `{"format":${BACKLOG_FORMAT},"store":${JSON.stringify(this.#parts.storeName)},`;
@@ -163,7 +175,7 @@ export class SavedBacklog {
 
     const folders = await nodeFoldersIn(dirname(dirname(database.path)));
     const json = await database.takeMeta(folders, { name: ROW, prefix: this.#head });
-    if (json !== undefined) this.#add(JSON.parse(json).entries);
+    if (json !== undefined) this.#add(JSON.parse(json));
   }
 
   #place(): void {
@@ -173,11 +185,14 @@ export class SavedBacklog {
   }
 
   async #save({ isFinal }: { isFinal: boolean }): Promise<void> {
-    const { database, timers } = this.#parts;
+    const { database, hasOutage, timers } = this.#parts;
     if (database === undefined) return;
 
     const debts = this.#list({ isFinal });
-    if (debts.length === 0 && this.#unplaced.length === 0) {
+    const isEmpty = debts.length === 0 && this.#unplaced.length === 0;
+    // After a crash, the row may lack the last units. Without an outage or a debt, the process says goodbye itself.
+    const processes = isFinal && (!isEmpty || hasOutage()) ? this.losses.listForSuccessor() : [];
+    if (isEmpty && processes.length === 0) {
       if (this.#isOnDisk) await database.writeDurably(["DELETE FROM meta WHERE name = ?", ROW]);
       this.#isOnDisk = false;
       return;
@@ -188,7 +203,7 @@ export class SavedBacklog {
       timers,
     );
     const all = [...this.#unplaced.map((saved) => JSON.stringify(saved)), ...entries];
-    const json = `${this.#head}"entries":[${all.join(",")}]}`;
+    const json = `${this.#head}"entries":[${all.join(",")}],"processes":${JSON.stringify(processes)}}`;
     this.#isOnDisk = true;
     await database.writeDurably(["REPLACE INTO meta VALUES (?, ?)", ROW, json]);
   }

@@ -1,14 +1,16 @@
-// Saves the waiting webhooks of a node without a data directory in Redis. Such a node may never come back under its
-// name, so any node can take its messages over. A node holds each message on a lease, which it renews while it runs,
-// and ends when it stops or gets 410. After a crash, the lease runs out.
+// Saves the waiting webhooks of a node in Redis. The node may never come back, so any node can take its messages over.
+// A node holds each message on a lease, which it renews while it runs, and ends when it stops or gets 410. After a
+// crash, the lease runs out. The disk has only the messages that Redis could not take at a stop.
 
 import { messageOf } from "tidegate/internal/platform";
 import { connectRedis } from "tidegate/internal/redis";
 import { within, withoutOverlap } from "tidegate-control/base";
 import { AdminKeyspace } from "tidegate-control/redis";
 import { LEASE_WEBHOOKS } from "../cluster/lua/scripts.ts";
+import type { Database } from "../database/database.ts";
 import type { NodeSettings } from "../node-settings.ts";
 import { toRedisOptions } from "../store/store-settings.ts";
+import { loadSaved, writeSaved } from "./save-in-database.ts";
 import { LAST_SAVE_TIMEOUT_MS, SAVE_EVERY_MS, type Saver, type SaverParts } from "./saver.ts";
 import type { WebhookMessage } from "./webhook-message.ts";
 import { MAX_AGE_MS, MAX_WAITING } from "./webhook-queue.ts";
@@ -24,7 +26,36 @@ const NEVER = Number.NEGATIVE_INFINITY;
 /** Another node may hold a released message, so a second release would end that node's lease. */
 const RELEASED = Number.POSITIVE_INFINITY;
 
-export function saveInRedis({ store, redis }: NodeSettings, parts: SaverParts): Saver {
+export async function saveInRedis(
+  settings: NodeSettings,
+  parts: SaverParts,
+  database?: Database,
+): Promise<Saver> {
+  const hasSaved = database !== undefined && (await loadSaved(database, parts));
+  const leases = holdLeases(settings, parts);
+
+  /** Resolves to the number of messages that are neither in Redis nor on the disk. */
+  async function saveRest(): Promise<number> {
+    const rest = leases.listUnsaved();
+    if (database === undefined || (rest.length === 0 && !hasSaved)) return rest.length;
+    return writeSaved(database, rest).then(
+      () => 0,
+      () => rest.length,
+    );
+  }
+
+  void leases.save().then(() => (hasSaved ? saveRest() : 0));
+  return {
+    // The first call may only join a round in flight.
+    saveSoon: () => parts.timers.afterTick(() => void leases.save().then(leases.save)),
+    async stop() {
+      const reason = await leases.release();
+      return { count: await saveRest(), reason };
+    },
+  };
+}
+
+function holdLeases({ store, redis }: NodeSettings, parts: SaverParts) {
   const { queue, timers, logger, report } = parts;
   // The connection of the cluster closes before the limiter has reported its last thresholds.
   const connection = connectRedis(store, toRedisOptions(redis));
@@ -77,17 +108,18 @@ export function saveInRedis({ store, redis }: NodeSettings, parts: SaverParts): 
     }
   });
   const stopTimer = timers.every(SAVE_EVERY_MS, save);
-  void save();
 
   return {
-    async stop() {
+    save,
+    listUnsaved: () => queue.listWaiting().filter((message) => !leasedAtMs.has(textOf(message))),
+    /** Resolves to the reason why some messages may be unsaved. */
+    async release() {
       stopTimer();
       isStopping = true;
       // The first call may only join a round in flight.
       await within(LAST_SAVE_TIMEOUT_MS, timers, save().then(save));
       connection.close?.();
-
-      return { count: listWaiting().filter((text) => !leasedAtMs.has(text)).length, reason };
+      return reason;
     },
   };
 }

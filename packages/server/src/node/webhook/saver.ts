@@ -3,7 +3,7 @@
 import type { Logger, Timers } from "tidegate-control/base";
 import type { WebhookQueue } from "./webhook-queue.ts";
 
-/** A crash loses the messages of this span, unless they were delivered. */
+/** Without Redis, a crash loses the messages of this span, unless they were delivered. */
 export const SAVE_EVERY_MS = 1_000;
 export const LAST_SAVE_TIMEOUT_MS = 1_000;
 
@@ -15,6 +15,8 @@ export interface SaverParts {
 }
 
 export interface Saver {
+  /** Saves a new message without waiting for the next round. */
+  saveSoon?(): void;
   /** Saves once more. Resolves to the number of messages that are not saved, and the reason. */
   stop(): Promise<{ count: number; reason: string }>;
 }

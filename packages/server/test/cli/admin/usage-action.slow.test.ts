@@ -2,62 +2,24 @@
 
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { calendarWindow, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
+import { tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { extendTimeouts } from "tidegate-test-support/timeouts";
-import { beforeAll, type TestContext, test } from "vitest";
+import { beforeAll, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
-import type { Service } from "../../../src/service.ts";
 import { startNode } from "../../frontends/admin/support.ts";
 import { api as applicationPolicy, startDashboard } from "../../node/dashboard-support.ts";
-import { createAdminClient } from "../../service-support.ts";
-import { runHere } from "../support.ts";
+import { api, DAY_MS, FINAL_AFTER_MS, month, runUsage, startInJanuary } from "./usage-support.ts";
 
 beforeAll(extendTimeouts);
 
 const HEADER = "key,plan,name,unit,used,limit,granted,periodStart,periodEnd";
 const CLOSED_HEADER = `${HEADER},closedBy,unknown`;
 const JANUARY = "2040-01-01T00:00:00.000Z,2040-02-01T00:00:00.000Z";
-const DAY_MS = 86_400_000;
-const FINAL_AFTER_MS = 120_000;
-
-const month = (limit: number, more = {}) =>
-  calendarWindow({ name: "month", limit, per: "month", ...more });
-
-const api: PolicyOptions = {
-  limits: [month(100)],
-  plans: { pro: [month(1_000)], berlin: [month(50, { startsOn: 15, timeZone: "Europe/Berlin" })] },
-  overrides: [
-    { key: "ada", plan: "pro" },
-    { key: "=1+1", plan: "pro" },
-    { key: "staff", unlimited: true },
-    { key: "trial-*", plan: "pro" },
-  ],
-};
-
-/** @param keys the content of a file for --keys. */
-function runUsage({ addresses }: Service, line: string, keys?: string | Buffer, environment = {}) {
-  const args = ["usage", ...line.split(" "), "--url", `http://127.0.0.1:${addresses.admin.port}`];
-  if (keys === undefined) return runHere(args, environment);
-
-  const folder = temporaryFolder("usage");
-  writeFileSync(join(folder, "keys.csv"), keys);
-  return runHere([...args, "--keys", "keys.csv"], environment, folder);
-}
-
-async function startInJanuary(t: TestContext, policy = api) {
-  const clock = manualClock(Date.UTC(2040, 0, 20));
-  const { access, policies } = await createConfiguration({
-    policies: { api: policy },
-    access: { anonymous: { permissions: ["check", "choose"] } },
-  });
-  return { clock, ...(await startNode(t, { access: access!, policies }, { clock })) };
-}
+const BEFORE_START =
+  "before 2040-01-20T00:00:00.000Z, the store may have been empty, or used by a version that kept no periods";
 
 test("by default, it lists each key that has a count, with or without an override", async (t) => {
   const node = await startInJanuary(t);
@@ -142,6 +104,7 @@ test("--previous has every key's period with its own plan, limit and grants", as
       policy: "api",
       from,
       to,
+      losses: [{ kind: "before", detail: BEFORE_START, to: "2040-01-20T00:00:00.000Z" }],
       rows: [{ ...row, periodStart: from, periodEnd: to }],
     },
   );
@@ -203,33 +166,6 @@ test("the export of a month leaves out days, of which only the last are kept", a
   assert.match(ofMonth.stderr, /^warning: day is left out/);
   const ofDay = await runUsage(node.service, "api --from 2040-01-31 --to 2040-02-01");
   assert.match(ofDay.stdout, /^ada,,day,,7,9,/m);
-});
-
-test("it waits until the range is final, and units that arrive later are in the next one", async (t) => {
-  const node = await startInJanuary(t);
-  const report = (id: string, cost: number) =>
-    node.http("POST", "/v1/report", {
-      id,
-      sums: [{ policy: "api", key: "bob", cost, ageMs: DAY_MS }],
-    });
-  await node.check("bob", 50);
-  node.clock.advanceMs(12 * DAY_MS + FINAL_AFTER_MS - 20);
-
-  const january = runUsage(node.service, "api --previous");
-  await report("in time", 3);
-  const admin = createAdminClient(node.service.addresses.admin.port);
-  const body = { keys: ["bob"], previous: true };
-  assert.match(
-    (await admin("POST", "/admin/v1/policies/api/usage", body)).text,
-    /final only in 1 s/,
-  );
-  node.clock.advanceMs(20);
-  assert.match((await january).stdout, /^bob,,month,,53,/m);
-
-  await report("late", 40);
-  assert.equal((await runUsage(node.service, "api --previous")).stdout, (await january).stdout);
-  node.clock.advanceMs(30 * DAY_MS);
-  assert.match((await runUsage(node.service, "api --previous")).stdout, /^bob,,month,,40,/m);
 });
 
 test("a range that is invalid, unfinished or no longer kept is rejected", async (t) => {

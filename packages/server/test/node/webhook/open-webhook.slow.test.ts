@@ -119,6 +119,27 @@ test("with Redis and no data directory, another node delivers the webhooks of a 
   assert.doesNotMatch(JSON.stringify(first.log.lines), /webhooks were lost/);
 });
 
+test("a node on Redis delivers the webhooks on its disk, once", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  const data = { directory: temporaryFolder("webhook") };
+  const [failing, working] = [await startReceiver(t), await startReceiver(t)];
+  failing.answer = { status: 500 };
+  const first = await start(t, failing.url, { data });
+  await first.check("ada", 8);
+  await until(() => failing.received.length > 0);
+  await first.service.drain();
+
+  await (await start(t, working.url, { data, store: redis.url })).service.drain();
+  await (await start(t, working.url, { data, store: redis.url })).service.drain();
+  assert.deepEqual(
+    working.received.map(({ body }) => body),
+    [failing.received[0]!.body],
+  );
+});
+
 test("a node reports that Redis cannot save its webhooks, beside a failed delivery", {
   skip: withoutRedis,
 }, async (t) => {

@@ -32,7 +32,7 @@ async function startQueue(t: TestContext, redis: RedisServer, status: number) {
     store: redis.url,
     redis: { prefix: "t" },
   });
-  const saver = saveInRedis(settings, { queue, timers, logger, report: () => undefined });
+  const saver = await saveInRedis(settings, { queue, timers, logger, report: () => undefined });
   let stopped: ReturnType<typeof saver.stop> | undefined;
   const stop = () => (stopped ??= saver.stop());
   t.onTestFinished(() => void stop());

@@ -1,18 +1,18 @@
 // Converts the backlog of a limiter to plain data and back, so that the service can keep it over a restart.
 //
-// Compiled policies change from one version to the next, so an entry only names its policy, with the plan or limits of
-// its request. It is restored under the limits that are in force then, and each gets the units saved under its id.
+// Compiled policies change from one version to the next, so an entry only names its policy, with the whole choice of
+// its request. It is restored under the limits that are in force then, which keep its units as they would keep a count.
 
+import { keptCounts } from "../../algorithms/compare-limits.ts";
 import type { Span } from "../../algorithms/span.ts";
-import { TidegateError } from "../../errors.ts";
-import type { KeyRequest, Limiter } from "../../limiter.ts";
-import { readChosenGrants, readChosenLimits } from "../../policy/stored-choice.ts";
+import type { Limiter } from "../../limiter.ts";
+import { readLimits, writeLimits } from "../../policy/limit-format.ts";
 import { backlogOf, type Debt, type LimiterBacklog } from "../../ports/backlog.ts";
 import { OwedUnits } from "../../ports/owed-units.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Part, RecordOptions } from "../../ports/store.ts";
 import { type CallContext, contextOf } from "../call-context.ts";
-import { createKeyParts, type PartList } from "../requests/parts.ts";
+import { findStoredPart, type StoredPart } from "../requests/stored-part.ts";
 
 /** The version of SavedDebt. */
 export const BACKLOG_FORMAT = 1;
@@ -29,19 +29,16 @@ export interface SavedDebt {
   readonly settle?: { parts: SavedPart[]; id: string; mayOvertake?: boolean | undefined };
 }
 
-interface SavedPart {
-  /** With its unit, such as "chat/tokens". */
-  readonly policy: string;
-  readonly choice: string;
-  /** As the store has it, so a credential is hashed. */
-  readonly key: string;
+interface SavedPart extends StoredPart {
   readonly cost: number;
   readonly used?: number | undefined;
 }
 
 interface SavedSum extends SavedPart {
   readonly isRefund: boolean;
-  /** By the id of their limit. */
+  /** As limit-format.ts writes them. Tidegate 0.3 has saved only their ids. */
+  readonly limits?: string;
+  /** By limit. */
   readonly spans: readonly [id: string, spans: readonly Span[]][];
 }
 
@@ -66,17 +63,24 @@ export function saveDebt(debt: Debt): SavedDebt {
   return { ...saved, take };
 }
 
-/** Adds a saved entry to the limiter's backlog. Returns false if there is no room, or a policy is missing. */
+/**
+ * Adds a saved entry to the limiter's backlog. Returns false if there is no room, or a policy is missing. The sums of a
+ * unit that its policy no longer has are reported as lost.
+ */
 export function restoreDebt(limiter: Limiter, saved: SavedDebt): boolean {
-  const context: CallContext = { ...contextOf(limiter), storedKey: (_policy, key) => key };
-  try {
-    const debt = readDebt(context, saved);
-    const { store } = context.entryOf(withoutUnit(debt.parts[0]!.policy.name));
-    return backlogOf(store)?.add(debt) ?? false;
-  } catch (error) {
-    if (error instanceof TidegateError) return false;
-    throw error;
+  const context = contextOf(limiter);
+  const entries = saved.sums.map(({ policy }) => context.entries.named(withoutUnit(policy)));
+  const backlog = entries.includes(undefined) ? undefined : backlogOf(entries[0]!.store);
+  if (backlog === undefined) return false;
+
+  const debt = readDebt(context, saved);
+  if (debt.parts.length > 0 && !backlog.add(debt)) return false;
+
+  for (const { policy, cost } of saved.sums) {
+    const isRestored = debt.parts.some((part) => part.policy.name === policy);
+    if (!isRestored) backlog.reportDropped(policy, cost, saved.since);
   }
+  return true;
 }
 
 function savePart({ policy, key, cost, used }: Part): SavedPart {
@@ -88,55 +92,54 @@ function saveSum(sum: OwedUnits): SavedSum {
     id,
     sum.spans[index]!,
   ]);
-  return { ...savePart(sum), isRefund: sum.isRefund, spans };
+  return {
+    ...savePart(sum),
+    isRefund: sum.isRefund,
+    limits: writeLimits(sum.policy.limits),
+    spans,
+  };
 }
 
 function readDebt(context: CallContext, saved: SavedDebt): Debt {
   const { kind, since, record, resendUntil, isReset, take, settle } = saved;
   const read = (part: SavedPart) => readPart(context, part);
-  const parts = saved.sums.map((sum) => {
-    const part = read(sum);
-    const byId = new Map(sum.spans);
-    const spans = part.policy.limits.map(({ id }) => byId.get(id) ?? []);
-    return new OwedUnits(part, spans, sum.isRefund);
-  });
+  const parts = saved.sums.flatMap((sum) => read(sum).map((part) => readSum(part, sum)));
   const debt = { parts, since, record, resendUntil };
 
   if (kind === "refund") return { kind, ...debt, isReset };
   if (kind === "settlement") {
     const { id, mayOvertake = false } = settle!;
-    const command = { kind: "settle", parts: settle!.parts.map(read), id, mayOvertake } as const;
+    const command = {
+      kind: "settle",
+      parts: settle!.parts.flatMap(read),
+      id,
+      mayOvertake,
+    } as const;
     return { kind, ...debt, command };
   }
   if (take === undefined) return { kind, ...debt };
 
-  const whole = take.whole && { whole: take.whole.map(read) };
-  return { kind, ...debt, take: { parts: take.parts.map(read), ...whole, isOnce: take.isOnce } };
+  const whole = take.whole && { whole: take.whole.flatMap(read) };
+  return {
+    kind,
+    ...debt,
+    take: { parts: take.parts.flatMap(read), ...whole, isOnce: take.isOnce },
+  };
 }
 
-/** @throws TidegateError if the limiter lacks the part's policy, or its unit. */
-function readPart(context: CallContext, saved: SavedPart): Part {
+/** Returns nothing if the part's unit is gone. */
+function readPart(context: CallContext, saved: SavedPart): Part[] {
   const { key, cost, used } = saved;
-  const list = resolveParts(context, { policy: withoutUnit(saved.policy), key }, saved.choice);
-  list.addOtherUnits(list.firstRequest);
-
-  // The default policy stands in for a missing one, and has another name.
-  const policy = list.parts.find((part) => part.policy.name === saved.policy)?.policy;
-  if (policy === undefined) throw new TidegateError("UNKNOWN_POLICY", `${saved.policy} is gone`);
-  return { policy, key, cost, used };
+  const policy = findStoredPart(context, saved)?.policy;
+  return policy === undefined ? [] : [{ policy, key, cost, used }];
 }
 
-function resolveParts(
-  context: CallContext,
-  request: KeyRequest & { policy: string },
-  choice: string,
-): PartList {
-  try {
-    const grants = readChosenGrants(choice, request);
-    const chosen = { ...request, ...readChosenLimits(choice), grants };
-    return createKeyParts(context, chosen, { withFixed: true });
-  } catch {
-    // The plan has been removed, or the limits no longer fit the policy.
-    return createKeyParts(context, request, { withFixed: true });
-  }
+function readSum(part: Part, { limits: savedLimits, spans, isRefund }: SavedSum): OwedUnits {
+  const { limits } = part.policy;
+  const sources =
+    savedLimits === undefined
+      ? limits.map((limit) => spans.findIndex(([id]) => id === limit.id))
+      : keptCounts(readLimits(savedLimits), limits);
+  const keptSpans = sources.map((index) => spans[index]?.[1] ?? []);
+  return new OwedUnits(part, keptSpans, isRefund);
 }

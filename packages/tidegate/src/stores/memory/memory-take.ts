@@ -273,8 +273,8 @@ function addHold(steps: KeySteps, { part, state }: TakeAnswer, ttlUs: number, no
 }
 
 /** Whether taking the part writes anything. A concurrency limit counts only a take that asks for a permit. */
-function changesCounts({ permit = "" }: TakeCommand, { policy, cost }: Part): boolean {
-  return cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
+function changesCounts({ permit = "", served }: TakeCommand, { policy, cost }: Part): boolean {
+  return (cost > 0 || served !== undefined) && (permit !== "" || !hasOnlyPermits(policy));
 }
 
 /** Removes a new key that has nothing to store. Marks a known key that was denied, which protects it from eviction. */

@@ -11,9 +11,11 @@ const PAGE_SIZE = "1000";
 /** A function would repeat the whole scan at each cold start, and pay for each command. */
 const MAX_SERVERLESS_PAGES = 5;
 
+const RESHARDING = "the Cluster is moving slots between its servers; try again afterwards";
+
 /**
  * See KeyLister.
- * @throws if a server fails or does not allow SCAN.
+ * @throws if a server fails or does not allow SCAN, or if the list may be incomplete.
  */
 export async function* scanKeys(
   commands: RedisCommands,
@@ -29,7 +31,10 @@ export async function* scanKeys(
   };
   await commands.whenReady?.(ping);
 
-  for (const tag of findTagOfEachServer(commands)) {
+  const tags = findTagOfEachServer(commands);
+  const slotsBefore = await describeSlots(commands, tags);
+
+  for (const tag of tags) {
     let cursor = "0";
     let pages = 0;
     do {
@@ -40,7 +45,10 @@ export async function* scanKeys(
 
       const command = ["SCAN", cursor, "MATCH", pattern, "COUNT", PAGE_SIZE];
       const reply = await commands.send(tag, command, CALL_TIMEOUT_MS);
-      const [next, names] = reply as [string | number, string[]];
+      const [next, names, ...ofOtherShards] = reply as [string | number, string[], ...unknown[]];
+      if (ofOtherShards.length > 0) {
+        throw new Error("a proxy, such as Envoy, has answered SCAN for several servers at once");
+      }
       if (!Array.isArray(names)) throw new Error("the reply to SCAN has no names");
 
       for (const name of names) {
@@ -51,6 +59,35 @@ export async function* scanKeys(
       cursor = String(next);
     } while (cursor !== "0");
   }
+
+  if ((await describeSlots(commands, tags)) !== slotsBefore) throw new Error(RESHARDING);
+}
+
+/**
+ * A scan misses a key that moves to a server which it has passed. So this returns the slots that each server of a
+ * Cluster claims, to compare them before and after.
+ * @throws if a slot is moving, or is on none of these servers.
+ */
+async function describeSlots(commands: RedisCommands, tags: readonly string[]): Promise<string> {
+  if (!commands.cluster) return "";
+
+  const claims = [];
+  let slots = 0;
+  for (const tag of tags) {
+    const nodes = String(await commands.send(tag, ["CLUSTER", "NODES"], CALL_TIMEOUT_MS));
+    const ownLine = nodes.split("\n").find((line) => / myself\b/.test(line)) ?? "";
+    const [id, _address, _flags, _primary, _ping, _pong, epoch, _link, ...ranges] =
+      ownLine.split(" ");
+    claims.push(id, epoch, ...ranges);
+
+    for (const range of ranges) {
+      if (range.startsWith("[")) throw new Error(RESHARDING);
+      const [first, last = first] = range.split("-").map(Number) as [number, number?];
+      slots += last - first + 1;
+    }
+  }
+  if (slots !== CLUSTER_SLOTS) throw new Error(RESHARDING);
+  return claims.join();
 }
 
 /** A command goes to the server of a key, so this finds one key for each server. */

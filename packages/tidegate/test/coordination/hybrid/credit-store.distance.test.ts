@@ -16,6 +16,7 @@ import {
   type Warning,
 } from "tidegate";
 import { markNotRun, partsOf } from "tidegate/internal";
+import { findBacklog } from "tidegate/internal/service";
 import { describe, test } from "vitest";
 import { sendChecks } from "./credit-nodes.ts";
 import { COUNT_NODES_MS, createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
@@ -245,6 +246,28 @@ describe("under a quota, with a store that is slower than the timeout", () => {
       await nodes.close();
     },
   );
+
+  test("a report that stays unanswered for longer than its id lasts is a possible loss", async () => {
+    const nodes = createHybridNodes(limits, settings);
+    const { store } = nodes;
+    await fromAfar(nodes, async () => {
+      await openCircuitByLateAnswers(nodes);
+      const { run } = store;
+      store.run = () => {
+        store.run = run;
+        store.set("down");
+        return new Promise(() => {});
+      };
+      await nodes.check("k", 7);
+    });
+    await nodes.timer.advanceMs(70_000);
+    store.set("up");
+    await nodes.timer.advanceMs(15_000);
+
+    const dropped = findBacklog(nodes.limiter)!.takeDropped();
+    assert.partialDeepStrictEqual(dropped, [{ policy: "api", units: 7 }]);
+    await nodes.close();
+  });
 
   test("a node stops once another has used up the quota", async () => {
     const nodes = createHybridNodes(limits, settings, { count: 2 });

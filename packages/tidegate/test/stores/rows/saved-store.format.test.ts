@@ -11,9 +11,9 @@ import {
   tokenBucket,
 } from "tidegate";
 import { test } from "vitest";
+import { readLimits, writeLimits } from "../../../src/policy/limit-format.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { shareOfPolicy } from "../../../src/policy/shares/node-share.ts";
-import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
 import { open } from "./restartable-store.ts";
 
 test("the text of limits gives the same limits again, also those of a region", () => {

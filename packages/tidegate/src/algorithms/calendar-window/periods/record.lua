@@ -179,4 +179,17 @@ function PeriodRecord.add(record, window, period)
   end
 end
 
+-- Adds the record that a key has had in another store. Its limits must be the same.
+function PeriodRecord.merge(key, text)
+  local record, other = PeriodRecord.load(key), decode(text)
+  for _, period in ipairs(other.closed) do
+    PeriodRecord.add(record, { terms = period.terms, limit = { rule = period.rule } }, period)
+  end
+  for position, open in ipairs(other.open) do
+    local own = record.open[position] or { since = 0, recorded = 0 }
+    record.open[position] = { since = math.max(own.since, open.since), recorded = own.recorded + open.recorded }
+  end
+  record.keptUntil = math.max(record.keptUntil, other.keptUntil)
+end
+
 return PeriodRecord

@@ -2,7 +2,8 @@
 
 import { MINUTE_US } from "../../../platform/time-units.ts";
 import { scaleTimeout } from "../../../platform/timeout-scale.ts";
-import { nameOfSmallest, partsOf } from "../../../ports/parts.ts";
+import type { DroppedUnits } from "../../../ports/backlog.ts";
+import { nameOfSmallest, partsOf, withoutUnit } from "../../../ports/parts.ts";
 import type { Command, Outcome, Part } from "../../../ports/store.ts";
 import { reportCrossed } from "../../../ports/telemetry.ts";
 import { BACKGROUND, waitAtMost } from "../../../ports/timer.ts";
@@ -25,6 +26,8 @@ export class BacklogSender implements Sender {
   readonly #context: SenderContext;
   /** The losses since the last warning. */
   #lost = NO_LOSS;
+  /** By policy, so their number has a bound even if nobody takes them. */
+  readonly #unbilled = new Map<string, DroppedUnits>();
   #warnedAt = Number.NEGATIVE_INFINITY;
   #cancelWarning: (() => void) | undefined;
 
@@ -84,6 +87,21 @@ export class BacklogSender implements Sender {
     if (!this.isServerless) this.#planWarning();
   }
 
+  countUnbilled(policyWithUnit: string, units: number, since: number): void {
+    if (units === 0) return;
+
+    const policy = withoutUnit(policyWithUnit);
+    const { units: earlier = 0, from = since } = this.#unbilled.get(policy) ?? {};
+    const times = { from: Math.min(from, since), to: this.#context.clock.now() };
+    this.#unbilled.set(policy, { policy, units: earlier + units, ...times });
+  }
+
+  takeUnbilled(): DroppedUnits[] {
+    const unbilled = [...this.#unbilled.values()];
+    this.#unbilled.clear();
+    return unbilled;
+  }
+
   /** Warns once for all losses so far. */
   warnOfLosses(): void {
     if (this.#lost === NO_LOSS) return;
@@ -96,8 +114,8 @@ export class BacklogSender implements Sender {
     this.#warnedAt = clock.steady();
 
     const causes =
-      "The backlog was full, the limiter closed, or the store stayed down for too long. If the backlog was full, " +
-      "raise maxBytes (maxMemory in the service).";
+      "The backlog was full, the limiter closed, a unit was removed, or the store stayed down for too long. If the " +
+      "backlog was full, raise maxBytes (maxMemory in the service).";
     if (units + refunds > 0) {
       const lostRefunds = refunds > 0 ? ` and ${refunds} refunds or resets` : "";
       const message = `The store has not received ${units} units${lostRefunds} from an outage. ${causes}`;

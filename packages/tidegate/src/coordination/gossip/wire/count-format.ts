@@ -13,7 +13,7 @@ import { type KeyMetadata, NO_METADATA } from "../../../algorithms/state/metadat
 import { createState, mapLimits, widthOf } from "../../../algorithms/state/state.ts";
 import { MAX_FILL_US } from "../../../algorithms/token-bucket/bucket-limit.ts";
 import { isInRange } from "../../../algorithms/token-bucket/bucket-state.ts";
-import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
+import { readLimits, writeLimits } from "../../../policy/limit-format.ts";
 import type { KeyCount } from "../counts/key-counts.ts";
 import { type ByteReader, type ByteWriter, MalformedMessage } from "./bytes.ts";
 import { COUNT_FORMS } from "./layout.ts";

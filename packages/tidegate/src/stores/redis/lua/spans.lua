@@ -5,11 +5,14 @@
 --
 --   whether the limit takes a debt | whether it stops when full | its boundaries, if it keeps periods | span | span ...
 --   span:   units | microseconds until their end | microseconds until the time at which they were served
+--
+-- After the lists comes the record of closed periods that the key has had in another store, or ''.
 
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local FixedWindow = require('fixed-window/arithmetic')
 local LateUnits = require('periods/late-units')
+local PeriodRecord = require('periods/record')
 local SlidingLog = require('sliding-log/arithmetic')
 local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
@@ -57,6 +60,11 @@ function Spans.charge(key, listsByLimit, unitsByLimit)
 
   if before then
     LateUnits.bill(key, lateByLimit, before)
+  end
+
+  local periods = listsByLimit[#key.limits + 1]
+  if periods ~= '' then
+    PeriodRecord.merge(key, periods)
   end
 end
 

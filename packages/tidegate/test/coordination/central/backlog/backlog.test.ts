@@ -1,7 +1,7 @@
 // The backlog of an outage has a bound in bytes, prefers long limits, and reports what it loses in one warning.
 
 import assert from "node:assert/strict";
-import { fixedWindow } from "tidegate";
+import { fixedWindow, tokenBucket } from "tidegate";
 import { test } from "vitest";
 import { findBacklog } from "../../../../src/calls/owed/saved-backlog.ts";
 import { ada, monthly, startNode } from "../outage-node.ts";
@@ -12,7 +12,7 @@ const keysOf = (prefix: string, length: number) =>
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 
 test("a full backlog keeps the units of long limits, and one warning has the number of the others", async () => {
-  const node = await startNode({}, { maxBytes: 200_000 });
+  const node = await startNode({}, { maxBytes: 100_000 });
   node.limiter.setPolicy("hourly", { limits: hourly, onStoreFailure: "local", timeout: 50 });
   const short = keysOf("visitor", 500).map((key) => ({ policy: "hourly", key, cost: 2 }));
   const long = keysOf("customer", 100).map((key) => ({ ...ada, key, cost: 3 }));
@@ -30,6 +30,7 @@ test("a full backlog keeps the units of long limits, and one warning has the num
   const lost = 1_000 - (await usedBy(short));
   assert.ok(lost > 800 && lost < 1_000, `${lost} units are lost`);
 
+  assert.deepEqual(findBacklog(node.limiter)!.takeDropped(), [], "no bill lacks them");
   await node.limiter.close();
   assert.equal(node.losses.length, 1);
   assert.match(
@@ -42,7 +43,7 @@ test("the requests of one key take no more room than one, even with refunds and 
   const limits = [{ ...monthly, limit: 1_000_000 }];
   const { limiter, store, goDown, recover, used } = await startNode(
     { limits },
-    { maxBytes: 200_000 },
+    { maxBytes: 100_000 },
   );
   await goDown();
   for (let time = 0; time < 1_000; time += 1) {
@@ -68,11 +69,11 @@ test("a debt is as old as its first unit, although later ones have joined it", a
   clock.advanceMs(60_000);
   await limiter.check(ada);
 
-  assert.equal(findBacklog(limiter)!.owedSince(), firstServedAt);
+  assert.equal(findBacklog(limiter)!.list({ isFinal: true })[0]!.since, firstServedAt);
 });
 
 test("expired units make room for new ones, and are no loss", async () => {
-  const node = await startNode({ limits: hourly }, { maxBytes: 200_000 });
+  const node = await startNode({ limits: hourly }, { maxBytes: 100_000 });
   await node.goDown();
   for (let hour = 0; hour < 10; hour += 1) {
     node.clock.advanceMs(3_600_000);
@@ -97,4 +98,19 @@ test("a limiter that closes in an outage warns of its units and changes", async 
 
   assert.equal(losses.length, 1);
   assert.match(losses[0]!, /400 units and 1 refunds or resets/);
+});
+
+test("the default of the chart's pods holds 100,000 customers of a quota", {
+  tags: "release",
+}, async () => {
+  const limits = [tokenBucket({ name: "rate", capacity: 100, refill: "50/s" }), monthly];
+  const { limiter, goDown } = await startNode({ limits }, { maxBytes: 128 * 2 ** 20 });
+  await goDown();
+  const keys = Array.from({ length: 100_000 }, (_, index) => `${index}`.padStart(36, "0"));
+  for (const key of keys) await limiter.check({ ...ada, key });
+
+  const backlog = findBacklog(limiter)!;
+  const owing = new Set(backlog.list({ isFinal: true }).map(({ parts }) => parts[0]!.key));
+  assert.ok(keys.every((key) => owing.has(key)));
+  assert.deepEqual(backlog.takeDropped(), []);
 });

@@ -12,12 +12,12 @@
 //
 // So "token-bucket tb,100000,1,100 100 burst" is a bucket of 100 units that the user has named "burst".
 
-import { type AlgorithmName, definitionOf } from "../../algorithms/algorithms.ts";
-import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { widthOf } from "../../algorithms/state/state.ts";
-import { impliedIdOf, storedIdOf } from "../../algorithms/state/stored-rules.ts";
-import { memoize } from "../../platform/memoize.ts";
-import type { Policy } from "../../policy/policy.ts";
+import { type AlgorithmName, definitionOf } from "../algorithms/algorithms.ts";
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
+import { widthOf } from "../algorithms/state/state.ts";
+import { impliedIdOf, storedIdOf } from "../algorithms/state/stored-rules.ts";
+import { memoize } from "../platform/memoize.ts";
+import type { Policy } from "./policy.ts";
 
 /** Marks a limit that a request brought itself, as opposed to one from its policy. */
 const OWN_RULE = "~";

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import type { AlgorithmName, Limit } from "../../../src/algorithms/algorithms.ts";
-import type { CompiledLimit } from "../../../src/algorithms/dispatch.ts";
-import { compileLimits } from "../../../src/algorithms/limits.ts";
-import { ALGORITHMS } from "../../../src/algorithms/words.ts";
-import { partOfLimit } from "../../../src/policy/shares/share.ts";
-import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
+import type { AlgorithmName, Limit } from "../../src/algorithms/algorithms.ts";
+import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
+import { compileLimits } from "../../src/algorithms/limits.ts";
+import { ALGORITHMS } from "../../src/algorithms/words.ts";
+import { readLimits, writeLimits } from "../../src/policy/limit-format.ts";
+import { partOfLimit } from "../../src/policy/shares/share.ts";
 
 /** The valid values of `startsOn` depend on `per`. */
 const STARTS_ON: Record<string, unknown> = { week: "friday", month: 15, year: "04-01" };
