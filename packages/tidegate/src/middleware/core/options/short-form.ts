@@ -58,12 +58,11 @@ export interface RequestLimit<Request = unknown, Second = unknown> {
 }
 
 /** Options of `limitRequests()`: a limit in place of `limiter`, `policy` and `plan`, and all other `Options`. */
-export type ShortForm<Options, Second = undefined> = RequestLimit<RequestOf<Options>, Second> &
+export type ShortForm<Options, Second = undefined> = RequestLimit<
+  Options extends { readonly skip?: (request: infer Request) => unknown } ? Request : never,
+  Second
+> &
   Omit<Options, "limiter" | "policy" | "plan">;
-
-type RequestOf<Options> = Options extends { readonly skip?: (request: infer Request) => unknown }
-  ? Request
-  : never;
 
 /** Returns the second argument of the function `limit`. */
 type SecondArgument = (request: never) => unknown;
