@@ -64,7 +64,7 @@ test("an unblock of the file's block crosses a partition, and leaves the other s
   await expectLayers([nodes[1]!], /^burst of 2,[^|]*\| blocked \| plan pro$/);
 
   await pair.heal();
-  const merged = /^burst of 2,[^|]*\| plan pro \| the file's block is lifted$/;
+  const merged = /^unblocked until [^|]*\| burst of 2,[^|]*\| blocked \| plan pro$/;
   await expectLayers(nodes, merged);
   await pair.restart(1);
   await expectLayers(nodes, merged);
@@ -90,7 +90,7 @@ test("changes around a failover of Redis are each stored once, and remove only t
     repeat(() => second.override({ key: "ada", blocked: true }), /^409 .* blocked/),
     repeat(
       () => first.call("DELETE", "/policies/api/overrides", { key: "ada", change: raise.id }),
-      /^404 .* already gone/,
+      /^404 .* was changed by .*: removed/,
     ),
   ];
   process.kill(redis.master.pid, "SIGKILL");
@@ -105,5 +105,5 @@ test("changes around a failover of Redis are each stored once, and remove only t
     [...nodes, newcomer],
     /^blocked \| burst of 30,[^|]*\| plan pro \| billing day 15$/,
   );
-  assert.equal((await adminOf(newcomer.adminPort).changes()).length, 6);
+  assert.equal((await adminOf(newcomer.adminPort).changes()).length, 5);
 });

@@ -90,7 +90,8 @@ export function draftKeyChange(
       (caveat === undefined ? "" : `, but ${caveat}`),
     before: sumUp(earlier) ?? sumUp(inFile),
     after: sumUp(values) ?? sumUp(inFile),
-    wasSet: earlier.length > 0,
+    // Each byte of an entry counts, with 100,000 plans.
+    ...(earlier.length > 0 && { wasSet: true }),
     isSet: values.length > 0,
     ...storeCells(cells, overwritten),
     ...(hasLimits && { ids: policies.byName.get(policy)?.overrides.ids, inherits: true }),

@@ -15,6 +15,7 @@ import {
 import {
   type Change,
   defineOverride,
+  groupOf,
   joinCells,
   type LivePolicy,
   type SettingValue,
@@ -63,6 +64,7 @@ const LABELS: Readonly<Record<string, string>> = {
   unlimited: "Unlimited",
   only: "Other limits",
 };
+const GROUPS = ["block", "limits", "plan", "billingDay"];
 const OF_POLICY = { source: "policy" } as const;
 const OF_REQUEST = { source: "request" } as const;
 const NONE: SettingState = { ...OF_POLICY, summary: "none" };
@@ -150,10 +152,16 @@ function listSources(
       .filter(({ options }) => untilOf(options) > nowMs)
       .flatMap(({ options }) => splitOverride(defineOverride(options)));
     return [
-      ...cells.map(({ value, change }) => ({ key: match, value, change })),
+      ...cells
+        .toSorted((a, b) => rankOf(a) - rankOf(b))
+        .map(({ value, change }) => ({ key: match, value, change })),
       ...written.map((value) => ({ key: match, value })),
     ];
   });
+}
+
+function rankOf({ value }: { value: SettingValue }): number {
+  return GROUPS.indexOf(groupOf(value));
 }
 
 function showSource(
