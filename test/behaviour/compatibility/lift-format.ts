@@ -71,8 +71,11 @@ async function expectChanges(node: StartedNode): Promise<void> {
 export const liftsInFiles: StoredFormat<DatabaseRows> = {
   async read(context, rows) {
     const node = await start(context, rows);
-    assert.deepEqual((await node.status()).nodes[0]!.problems, []);
+    const { problems } = (await node.status()).nodes[0]!;
+    assert.equal(problems.length, 1);
+    assert.match(problems[0]!, /lifts the file's block of "ada" in api, and never ends/);
     await expectChanges(node);
+    await eventually(async () => assert.deepEqual((await node.status()).nodes[0]!.problems, []));
   },
 };
 

@@ -41,19 +41,18 @@ export function listCells(changes: readonly Change[], nowMs: number): Cell[] {
  * has removed the block. #1 stays for its plan, so #2 must stay as well, or the block would return.
  */
 export function findObsoleteMs(changes: readonly Change[], change: Change): number {
-  const index = changes.indexOf(change);
-  const covered = changes
-    .slice(0, index)
-    .filter(
-      (earlier) =>
-        endsSlot(change, earlier) ||
-        Object.keys(cellsWrittenBy(earlier)).some((name) => writes(change, name)),
-    );
-  return Math.max(
-    toMs(change.at),
-    ...cellsDecidedBy(changes, index).map(({ value }) => untilOf(value)),
-    ...covered.map((earlier) => findObsoleteMs(changes, earlier)),
-  );
+  const times: number[] = [];
+  for (const [index, later] of changes.slice(0, changes.indexOf(change) + 1).entries()) {
+    const ends = cellsDecidedBy(changes, index).map(({ value }) => untilOf(value));
+    const covered = times.filter((_, earlier) => covers(later, changes[earlier]!));
+    times.push(Math.max(toMs(later.at), ...ends, ...covered));
+  }
+  return times.at(-1)!;
+}
+
+function covers(later: Change, earlier: Change): boolean {
+  const names = Object.keys(cellsWrittenBy(earlier));
+  return endsSlot(later, earlier) || names.some((name) => writes(later, name));
 }
 
 function cellsDecidedBy(changes: readonly Change[], index: number): Cell[] {

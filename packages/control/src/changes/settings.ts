@@ -99,12 +99,15 @@ export function cellsWrittenBy(change: Change): Cells {
   return { ...Object.fromEntries(emptied), ...(isSet && convert(after, change)) };
 }
 
-/** Returns the values that a change of a key has overwritten. */
-export function cellsBefore(change: Change): Cells {
+/**
+ * Returns the values that a change of a key has overwritten.
+ * @param replaced the change that had set them. Before version 0.4, only that one has their flags.
+ */
+export function cellsBefore(change: Change, replaced?: Change): Cells {
   const { cells, earlierCells, wasSet, before } = change;
   if (!wasSet) return {};
   if (typeof cells === "string") return { [cells]: before as SettingValue };
-  return earlierCells ?? convert(before, { inherits: true });
+  return earlierCells ?? convert(before, replaced ?? { inherits: true });
 }
 
 function convert(
@@ -112,14 +115,14 @@ function convert(
   { key, blocksAll, inherits, withPlan }: Partial<Change>,
 ): Cells {
   const override = stored as OverrideDefinition;
-  const remarks = {
-    ...(withPlan && !override.only && { only: false }),
-    ...(blocksAll && key === "*" && { blocksAll }),
-    ...(!inherits && override?.limits && !override.only && { hidesWritten: true }),
-  };
+  const withFlags = (value: SettingValue) => ({
+    ...value,
+    ...(value.blocked && blocksAll && key === "*" && { blocksAll }),
+    ...(value.limits && !inherits && !override.only && { hidesWritten: true }),
+  });
   try {
-    const values = splitOverride({ ...override, ...remarks });
-    return Object.fromEntries(values.map((value) => [cellNameOf(value), value]));
+    const values = splitOverride({ ...(withPlan && { only: false }), ...override });
+    return Object.fromEntries(values.map((value) => [cellNameOf(value), withFlags(value)]));
   } catch {
     // A newer version may have written a limit that this one lacks. The policy then rejects the value, and reports it.
     return { unreadable: override };

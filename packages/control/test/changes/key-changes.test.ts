@@ -7,6 +7,7 @@ import { atOnce } from "../../src/base/slices.ts";
 import type { Change } from "../../src/changes/change.ts";
 import { ChangeLog } from "../../src/changes/change-log.ts";
 import type { Cells } from "../../src/changes/definitions.ts";
+import { cellsBefore } from "../../src/changes/settings.ts";
 import { atMinute, planChange } from "./support.ts";
 
 const NOW_MS = Date.parse(atMinute(30));
@@ -99,4 +100,21 @@ test("a plan that version 0.2 has stored with limits hides a stored plan, but no
 
   log.add({ ...planChange("a", "free", 2), cells: "plan" });
   assert.deepEqual(plans(), ["free"]);
+});
+
+test("a compaction handles many changes that overwrite one cell, and each keep another", () => {
+  const changes = Array.from({ length: 50 }, (_, index) => ({
+    ...planChange("a", "", index),
+    cells: { plan: { plan: "pro" }, [`limit x${index}`]: { limits: [limit(`x${index}`)] } },
+  }));
+
+  assert.equal(logOf(changes).obsoleteAtMs(changes.at(-1)!), Number.POSITIVE_INFINITY);
+});
+
+test("a value that an earlier version has overwritten keeps the flags of its own change", () => {
+  const value = { blocked: true };
+  const block = { ...planChange("*", "", 0), after: value, blocksAll: true };
+  const removal = { ...planChange("*", "", 1), before: value, wasSet: true, isSet: false };
+
+  assert.deepEqual(cellsBefore(removal, block), { block: { blocked: true, blocksAll: true } });
 });

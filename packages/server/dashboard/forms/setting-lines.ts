@@ -72,6 +72,24 @@ export function readEdits(fields: FormData, lines: readonly Line[]): LineEdit[] 
   });
 }
 
+/**
+ * Returns a line whose change the edit of another line would overwrite. For example, a standing value that gets an end
+ * takes the place of the setting's temporary one.
+ */
+export function findOverwritten(
+  edits: readonly LineEdit[],
+  lines: readonly Line[],
+): Line | undefined {
+  return lines.find(({ setting, change }, id) => {
+    if (change === undefined || edits.some((edit) => edit.id === id && edit.remove)) return false;
+    const takesItsPlace = (set: object) =>
+      ("for" in set || "until" in set) === (change.until !== undefined);
+    return edits.some(
+      (edit) => lines[edit.id]!.setting === setting && edit.set && takesItsPlace(edit.set),
+    );
+  });
+}
+
 /** Returns the value in the fields of a line; undefined if they are empty. */
 function readValue(fields: FormData, lines: readonly Line[], id: number) {
   const { setting, value: initial } = lines[id]!;

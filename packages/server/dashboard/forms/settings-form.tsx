@@ -15,6 +15,7 @@ import { SingleLimitFields } from "./limit-fields.tsx";
 import { fieldName } from "./limit-values.ts";
 import { ExpiryField, ReachField, readReach } from "./override-fields.tsx";
 import {
+  findOverwritten,
   isOwnFlag,
   type Line,
   type LineEdit,
@@ -52,10 +53,17 @@ export function settingsForm(target: FormTarget): ChangeForm {
       revision: loaded.list?.revision,
       ...toLists(editsIn(fields)),
     }),
-    findNothingToSave: (fields) =>
-      editsIn(fields).length === 0 ? "change a value first" : undefined,
+    findNothingToSave: (fields) => findObstacle(editsIn(fields), loaded.lines),
     listSentLimits: (fields) => editsIn(fields).flatMap(({ id, set }) => (set ? id : [])),
   };
+}
+
+function findObstacle(edits: readonly LineEdit[], lines: readonly Line[]): string | undefined {
+  if (edits.length === 0) return "change a value first";
+  const line = findOverwritten(edits, lines);
+  if (line === undefined) return undefined;
+  const rank = line.change?.until === undefined ? "standing" : "temporary";
+  return `${line.label} already has a ${rank} change, so edit that one, or also remove it`;
 }
 
 function toLists(edits: readonly LineEdit[]) {

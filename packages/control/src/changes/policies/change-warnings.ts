@@ -4,8 +4,8 @@
 import type { OverrideOptions } from "tidegate";
 import type { Steps } from "../../base/slices.ts";
 import type { Change } from "../change.ts";
-import { defineOverride } from "../definitions.ts";
-import type { FilePolicy } from "../file-policies.ts";
+import { defineOverride, type OverrideDefinition } from "../definitions.ts";
+import { definitionIn, type FilePolicy } from "../file-policies.ts";
 import { findConflictWarning } from "../hidden-edits.ts";
 import { removedIds } from "../policy-edits.ts";
 import { findMisfit, type PolicyRules } from "../policy-rules.ts";
@@ -59,6 +59,20 @@ export function findOverrideWarning(
   const gone = policy.describeUnknown(override).find((name) => !addedOnPurpose?.includes(name));
   if (gone === undefined) return undefined;
   return `change #${revision} overrides the ${gone}, which policy ${policy.name} no longer has; edit or undo it`;
+}
+
+/** For an unblock. One of version 0.3 has no end, so it also lifts a block that the file gets months later. */
+export function findLiftWarning(
+  { revision, policy }: Change,
+  { key, until }: Pick<OverrideOptions, "key" | "until">,
+  file: FilePolicy | undefined,
+): string | undefined {
+  const written = definitionIn(file, key) as OverrideDefinition | null;
+  if (until !== undefined || !written?.blocked) return undefined;
+  return (
+    `change #${revision} lifts the file's block of ${JSON.stringify(key)} in ${policy}, and never ends; ` +
+    `\`tidegate override remove --change ${revision}\` restores the block`
+  );
 }
 
 /** In an application, these include the overrides from setOverride(). */

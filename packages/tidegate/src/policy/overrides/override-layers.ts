@@ -15,6 +15,8 @@ export interface OverrideLayer {
   readonly blocksAll?: boolean | undefined;
   /** Only from version 0.2: its limits hide those of the written override and of patterns. */
   readonly hidesWritten?: boolean | undefined;
+  /** Only from before version 0.4: its limits or `unlimited` are a rank of their own, above the layers that follow. */
+  readonly isOwnRank?: boolean | undefined;
 }
 
 /** An override, and the layer that has caused it. That is undefined if the written override applies as it is. */
@@ -23,11 +25,14 @@ export interface Outcome {
   readonly layer: OverrideLayer | undefined;
 }
 
-/** Whether the policy accepts a combination. `suspect` is the layer that is left out if it does not. */
-export type FitsPolicy = (combined: ChangedOverride, suspect: OverrideLayer) => boolean;
+/** Whether the policy accepts a combination. `culprit` is the layer that is left out if it does not. */
+export type FitsPolicy = (combined: ChangedOverride, culprit?: OverrideLayer) => boolean;
 
 /** The settings that decide a key's limits. */
 type Terms = Pick<ChangedOverride, "plan" | "limits" | "off" | "only" | "unlimited">;
+
+/** If a key's settings do not fit together, it loses the first of these without which they do. */
+const SUSPECTS = ["off", "plan", "limits"] as const;
 
 /**
  * Returns a key's override at a time, and those that follow as each one ends. For example, a key on the plan "pro" that
@@ -86,10 +91,15 @@ function resolve(
   }
 
   const terms = combineTerms(written, layers);
-  const suspect = layerWith("plan") ?? layerWith("off") ?? layerWith("limits");
-  if (suspect && (terms.limits || terms.off) && !fits({ key, ...terms }, suspect)) {
-    const others = layers.filter((layer) => layer !== suspect);
-    return resolve(key, written, others, fits);
+  const isValid = (tried: Terms) => !(tried.limits || tried.off) || fits({ key, ...tried });
+  const suspects = SUSPECTS.flatMap((field) => layerWith(field) ?? []);
+  if (suspects.length > 0 && !isValid(terms)) {
+    const without = (suspect: OverrideLayer) => layers.filter((layer) => layer !== suspect);
+    const culprit =
+      suspects.find((suspect) => isValid(combineTerms(written, without(suspect)))) ?? suspects[0]!;
+    // This call reports the culprit.
+    fits({ key, ...terms }, culprit);
+    return resolve(key, written, without(culprit), fits);
   }
 
   const ofLimits = terms.unlimited
@@ -102,12 +112,17 @@ function resolve(
 }
 
 function combineTerms(written: Terms = {}, layers: readonly OverrideLayer[]): Terms {
-  const changed = layers.map(({ override }) => override);
-  const standing = joinTerms(changed.filter(({ until }) => until === undefined));
-  const temporary = joinTerms(changed.filter(({ until }) => until !== undefined));
+  const standing = layers.filter(({ override }) => override.until === undefined);
+  const temporary = layers.filter(({ override }) => override.until !== undefined);
   const isHidden = layers.some(({ hidesWritten }) => hidesWritten);
   const lowest = isHidden ? withoutLimits(written) : written;
-  return inForce(overlay(temporary, overlay(standing, lowest)));
+  const ranks = [...toRanks(temporary), ...toRanks(standing)];
+  return inForce(ranks.reduceRight((lower, upper) => overlay(upper, lower), lowest));
+}
+
+function toRanks(layers: readonly OverrideLayer[]): Terms[] {
+  const ranks = Map.groupBy(layers, (layer) => (layer.isOwnRank ? layer : "shared"));
+  return Array.from(ranks.values(), (rank) => joinTerms(rank.map(({ override }) => override)));
 }
 
 /** Joins values of the same rank. If two are for one setting, the first wins. */
@@ -122,8 +137,8 @@ function overlay(upper: Terms, below: Terms): Terms {
   const plan = upper.plan ?? lower.plan;
   const withPlan = plan === undefined ? {} : { plan };
 
+  if (!upper.limits && !upper.off && !upper.unlimited) return { ...lower, ...withPlan };
   if (upper.only || upper.unlimited) return { ...upper, ...withPlan };
-  if (!upper.limits && !upper.off) return { ...lower, ...withPlan };
   return { ...withPlan, ...mergeRows(upper, lower), ...(lower.only && { only: true }) };
 }
 
@@ -147,7 +162,7 @@ function mergeRows(upper: Terms, lower: Terms): Terms {
 function inForce({ plan, limits, off, only, unlimited }: Terms): Terms {
   if (unlimited) return { unlimited };
   // If all of these limits are switched off, the empty list does not fit the policy.
-  if (only && (limits || off)) return { limits: limits ?? [], only };
+  if (only) return { limits: limits ?? [], only };
   return { ...(plan && { plan }), ...(limits && { limits }), ...(off && { off }) };
 }
 

@@ -90,3 +90,23 @@ test("a raised pattern is combined only once with each pattern below it", () => 
   assert.equal(first?.options.plan, "pro");
   assert.equal(again, first);
 });
+
+const daily = (name: string) =>
+  ({ algorithm: "fixed-window", name, limit: 20, window: "1d" }) as const;
+
+for (const [name, short, long] of [
+  ["a limit covers unlimited", { limits: [daily("x")] }, { unlimited: true }],
+  ["only hides a limit", { limits: [daily("x")], only: true }, { limits: [daily("y")] }],
+] as const) {
+  test(`in a stack of temporary layers of version 0.2, ${name}`, () => {
+    const { overrides } = compileWithoutNode("api", { limits: [daily("x"), daily("y")] });
+    const layers = [
+      { key: "a", ...short, until: "2098-01-01T00:00:00Z" },
+      { key: "a", ...long, until: "2099-01-01T00:00:00Z" },
+    ].map((override) => ({ override, change: {}, isOwnRank: true }));
+
+    overrides.setLayers("a", layers, 0);
+
+    assert.deepEqual(overrides.find("a", 0)?.options.limits, [daily("x")]);
+  });
+}

@@ -75,7 +75,7 @@ function diffLimitsOrBlock(
   const written = isLifted ? [] : key.inFile.filter((value) => groupOf(value) === group);
   const own = rivals.filter((cell) => isOwn(cell, key));
 
-  const current = rivals.length > 0 ? rivals.map(({ value }) => value) : written;
+  const current = rivals.length > 0 ? rivals.map(({ value }) => withoutFlags(value)) : written;
   const set = wanted.filter((value) => !current.some((other) => isDeepStrictEqual(other, value)));
   const names = wanted.map(cellNameOf);
   const displaced = [...moved, ...findDisplaced(rivals, wanted)];
@@ -164,6 +164,11 @@ function findOwnLimits(key: KeyState): Cell[] {
 /** Authors may replace their own values without a review, but never a block. */
 function isOwn({ change, value }: Cell, { by }: KeyState): boolean {
   return change.author === by.author && change.caller === by.caller && !value.blocked;
+}
+
+/** No request has the flags of version 0.2, so they must not make an unchanged item look new. */
+function withoutFlags({ blocksAll: _, hidesWritten: __, ...value }: SettingValue): SettingValue {
+  return value;
 }
 
 function outlasts(cell: Cell, value: SettingValue): boolean {
