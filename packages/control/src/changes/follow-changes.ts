@@ -3,7 +3,7 @@
 import type { Logger } from "../base/logger.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
 import { applyGrants } from "./apply-grants.ts";
-import { type Change, isKnown } from "./change.ts";
+import { type Change, isKnown, replacedIds } from "./change.ts";
 import { ChangeLog, drawSecret } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./policies/live-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
@@ -79,9 +79,9 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
 }
 
 /** A change that names a key by its hash may replace one with the credential. This node may not hash that. */
-function replacedUnderOtherKey(log: ChangeLog, { key, replaces }: Change): Change[] {
-  const replaced = replaces === undefined ? undefined : log.find(replaces);
-  return replaced === undefined || replaced.key === key ? [] : [replaced];
+function replacedUnderOtherKey(log: ChangeLog, change: Change): Change[] {
+  const replaced = replacedIds(change).flatMap((id) => log.find(id) ?? []);
+  return replaced.filter(({ key }) => key !== change.key);
 }
 
 /** The log keeps a change of a newer version, and passes it on. The problem lasts until the node is upgraded. */

@@ -44,10 +44,40 @@ export function writeCells(
     names.includes(cellNameOf(value)) ||
     (value.blocked === false && set.some(({ blocked, until }) => blocked && until === undefined));
 
+  const emptied = [...removed, ...current.filter(isOverruled)];
+  const kept = current.filter(({ name }) => !emptied.some((cell) => cell.name === name));
   return Object.fromEntries([
-    ...[...removed, ...current.filter(isOverruled)].map(({ name }) => [name, null]),
+    ...emptied.map(({ name }) => [name, null]),
+    ...kept.flatMap((cell) => (cell.value.only ? followLimits(cell, kept, emptied, set) : [])),
     ...set.map((value) => [cellNameOf(value), value]),
   ]);
+}
+
+/**
+ * `only` belongs to the limits of its rank, standing or temporary. It goes with the last one, also into the other rank.
+ * Otherwise it would stay unnoticed, and switch off the key's other limits once any is raised again.
+ */
+function followLimits(
+  only: Cell,
+  kept: readonly Cell[],
+  emptied: readonly Cell[],
+  set: readonly SettingValue[],
+): [string, SettingValue | null][] {
+  const isOfRank = ({ limits, until }: SettingValue) =>
+    limits !== undefined && (until === undefined) === (only.value.until === undefined);
+  const lost = emptied.map(({ value }) => value).filter(isOfRank);
+  const isLeftAlone = lost.length > 0 && !set.some(isOfRank);
+  // Its limits may also have expired before it.
+  const isRevived = lost.length === 0 && set.some(isOfRank);
+  if (kept.some(({ value }) => isOfRank(value)) || !(isLeftAlone || isRevived)) return [];
+
+  const moved = set.find((value) => value.limits && lost.map(settingOf).includes(settingOf(value)));
+  if (moved === undefined) return [[only.name, null]];
+  const value = defineOverride({ only: true, ...(moved.until && { until: moved.until }) });
+  return [
+    [only.name, null],
+    [cellNameOf(value), value],
+  ];
 }
 
 /** @throws ProblemError if the edit conflicts with another, or TidegateError INVALID_OPTION. */
@@ -81,7 +111,8 @@ export function draftKeyChange(
   const added = parts.flatMap((part) => findAdded(policies, policy, part));
   const caveat = findSettingsCaveat(policies, target, { values, kept, added }, nowMs);
   const hasLimits = [...values, ...earlier].some(({ limits, off }) => limits ?? off);
-  const [replaces, ...alsoReplaces] = new Set(lastChanges.map(({ id }) => id));
+  const replaced = [...new Set(lastChanges.map(({ id }) => id))];
+  const isLayer = replaced.length <= 1 && isWholeLayer(target, parts, kept, replaced[0]);
 
   return {
     ...target,
@@ -96,8 +127,8 @@ export function draftKeyChange(
     ...storeCells(cells, overwritten),
     ...(hasLimits && { ids: policies.byName.get(policy)?.overrides.ids, inherits: true }),
     ...(added.length > 0 && { adds: added }),
-    ...(alsoReplaces.length > 0 && { alsoReplaces }),
-    replaces,
+    // Version 0.3 withdraws the whole change in `replaces`, even if it lacks the kind of the new one.
+    ...(isLayer ? { replaces: replaced[0] } : { slot: "cells", alsoReplaces: replaced }),
     undoes,
     fileDigest: "fileDigest" in edit ? edit.fileDigest : digestOf(policies.inFile(policy, key)),
   };
@@ -144,7 +175,24 @@ function sumUp(values: readonly SettingValue[]): SettingValue | null {
   return { ...defineOverride(joined), ...(joined.blocked === false && { blocked: false }) };
 }
 
-/** Returns the kind of a change. With its slot, a node of version 0.3 applies it during an upgrade. */
+/**
+ * Version 0.3 reads a change as one override with one end, which replaces a whole earlier change, and all others of
+ * its kind and slot. Returns whether that reading is right.
+ */
+function isWholeLayer(
+  { kind, slot }: Pick<Change, "kind" | "slot">,
+  parts: readonly SettingValue[],
+  kept: readonly Cell[],
+  replaces: string | undefined,
+): boolean {
+  const wouldEnd = ({ change }: Cell) =>
+    change.id === replaces || (change.kind === kind && change.slot === slot);
+  const isOverride = (part: SettingValue) =>
+    part.off === undefined && isDeepStrictEqual(defineOverride(part), part);
+  return parts.length <= 1 && parts.every(isOverride) && !kept.some(wouldEnd);
+}
+
+/** Returns the kind of a change, and its slot if it is a whole layer. */
 function classify(values: readonly SettingValue[]): Pick<Change, "kind" | "slot"> {
   const groups = values.map(groupOf);
   if (values.some(({ blocked }) => blocked === false)) return { kind: "lift" };

@@ -9,6 +9,7 @@ import {
   type LivePolicies,
   OVERRIDE_BYTES,
   type OverrideDefinition,
+  replacedIds,
   sizeOf,
   weighEffect,
 } from "tidegate-control";
@@ -96,7 +97,7 @@ function* measureWith(
   { max, nowMs }: { max: Size; nowMs: number },
 ): Steps<Size> {
   const gained = yield* measure(added);
-  const replaced = added.flatMap(({ replaces = "" }) => log.find(replaces) ?? []);
+  const replaced = added.flatMap((change) => log.find(replacedIds(change)[0] ?? "") ?? []);
   const lost = yield* measure(replaced, (change) => isInForce(log, change, nowMs));
   const withGrowth = ({ jsonBytes, heapBytes }: Size): Size => ({
     jsonBytes: jsonBytes + gained.jsonBytes - lost.jsonBytes,

@@ -5,7 +5,9 @@ import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { type TestContext, test } from "vitest";
+import { createConfiguration } from "../../../src/configuration.ts";
 import type { Setting, SettingList } from "../../../src/node/reports/explanation-resources.ts";
+import { TEST_CONFIGURATION } from "../../service-support.ts";
 import { start } from "./many-support.ts";
 
 const limit = (name: string, size: number) => ({
@@ -221,4 +223,43 @@ test("an override of one limit leaves the key's others, standing or temporary", 
 
   node.timers.advance(5_000);
   assert.deepEqual(await node.limitsOf("a"), [7, 8, 3]);
+});
+
+test("`only` moves and ends with the last of its limits", async (context) => {
+  const node = await startWithRows(context);
+  const x = { limits: [limit("x", 7)] };
+  await node.override({ key: "a", ...x, only: true, for: "1h" });
+
+  await node.save({ key: "a", set: [x], remove: [{ setting: "limit x", temporary: true }] });
+  assert.deepEqual(await node.limitsOf("a"), [7]);
+  node.timers.advance(3_601_000);
+  assert.deepEqual(await node.limitsOf("a"), [7]);
+
+  const removal = await node.save({ key: "a", remove: [{ setting: "limit x" }] });
+  assert.deepEqual(cellsIn(await node.rowsOf("a")), new Map());
+  await node.undo(removal);
+  assert.deepEqual(await node.limitsOf("a"), [7]);
+});
+
+test("a new limit does not revive an `only` that has outlasted its limits", async (context) => {
+  const node = await startWithRows(context);
+  await node.override({ key: "a", limits: [limit("x", 7)], only: true, for: "30d" });
+  await node.override({ key: "a", limits: [limit("y", 70)] });
+  await node.save({ key: "a", set: [{ limits: [limit("x", 7)], for: "1m" }] });
+
+  node.timers.advance(61_000);
+  assert.deepEqual(await node.limitsOf("a"), [1, 70, 3]);
+  await node.save({ key: "a", set: [{ limits: [limit("x", 8)], for: "1h" }] });
+  assert.deepEqual(await node.limitsOf("a"), [8, 70, 3]);
+});
+
+test("if a deployment leaves only a limit that is off, the key gets it back, and keeps its plan", async (context) => {
+  const node = await startWithRows(context);
+  await node.save({ key: "a", set: [{ plan: "pro" }, { off: "x" }] });
+
+  const api = { limits: [limit("x", 1)], plans: { pro: [limit("x", 10)] } };
+  const settings = { ports: TEST_CONFIGURATION.ports, policies: { api } };
+  await node.service.reload({ configuration: await createConfiguration(settings) });
+
+  assert.deepEqual(await node.limitsOf("a"), [10]);
 });
