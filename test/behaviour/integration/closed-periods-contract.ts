@@ -343,19 +343,42 @@ export function closedPeriodsContract(world: World): void {
     assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 3010 pro"]);
   });
 
-  test("late units under a former billing day move the key, and each unit is billed once", async () => {
-    const { limiter, use } = await open();
-    await use(10, "small");
-    await goTo("01-10");
-    await use(500, "late");
-    await goTo("01-11");
-    await owe(limiter, 1, "01-09", "small");
-    await goTo("02-02");
-    assert.deepEqual(await rowsOf(limiter), [
-      "01-01 01-10 10 small move",
-      "01-10 01-11 501 late move",
-    ]);
-  });
+  test.for([1_000, FINAL_AFTER_MS])(
+    "January's units leave the plan of a February in use, after %i ms",
+    async (ms) => {
+      const { limiter, use } = await open();
+      await use(10, "pro");
+      await goTo("02-01");
+      await use(1, "small");
+      await world.pass(ms);
+      await owe(limiter, 4, "01-31", "pro");
+      await use(1, "small");
+      await goTo("03-02");
+      const [january, february] = ms < FINAL_AFTER_MS ? [14, 2] : [10, 6];
+      const rows = [`01-01 02-01 ${january} pro`, `02-01 03-01 ${february} small`];
+      assert.deepEqual(await rowsOf(limiter), rows);
+    },
+  );
+
+  test.for([
+    ["yearly", 1_000, ["01-01 01-10 11 small change"]],
+    ["yearly", DAY_MS, ["01-01 01-10 10 small change"]],
+    ["late", 1_000, ["01-01 01-10 11 small move", "01-10 01-20 507 late"]],
+    ["late", DAY_MS, ["01-01 01-10 10 small move", "01-10 01-20 508 late"]],
+  ] as const)(
+    "late units under former limits close no period of the plan %s, after %i ms",
+    async ([plan, ms, rows]) => {
+      const { limiter, use } = await open();
+      await use(10, "small");
+      await goTo("01-10");
+      await use(500, plan);
+      await world.pass(ms);
+      await owe(limiter, 1, "01-09", "small");
+      await use(7, plan);
+      await goTo("02-02");
+      assert.deepEqual(await rowsOf(limiter), rows);
+    },
+  );
 
   test("the early periods of a year stay until it can be exported", async () => {
     const { limiter, use } = await open();

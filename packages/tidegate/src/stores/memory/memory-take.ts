@@ -11,6 +11,7 @@
 import { WINDOW_START } from "../../algorithms/calendar-window/calendar.ts";
 import {
   billLateUnits,
+  billWithoutCounts,
   dateSpan,
   measureCounts,
 } from "../../algorithms/calendar-window/periods/late-units.ts";
@@ -19,10 +20,11 @@ import {
   keepsPeriods,
 } from "../../algorithms/calendar-window/periods/retention.ts";
 import { peek } from "../../algorithms/decide.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
 import { type KeySpans, shiftSpans } from "../../algorithms/spans.ts";
 import { latestStart } from "../../algorithms/state/holds.ts";
-import { blockedFor } from "../../algorithms/state/metadata.ts";
+import { blockedFor, metadataOf } from "../../algorithms/state/metadata.ts";
 import { type Receipt, takeFrom, takeSpansFrom } from "../../algorithms/state/receipts.ts";
 import type { Refunds } from "../../algorithms/state/refunds.ts";
 import { type State, stateOfLimit } from "../../algorithms/state/state.ts";
@@ -42,6 +44,8 @@ export interface TakeAnswer extends PartAnswer {
   readonly location: KeyLocation;
   /** Whether this take has added the key to the store. */
   readonly isNewKey: boolean;
+  /** Whether served units have gone only to the key's bills. `state` is then a copy. */
+  readonly isUncounted: boolean;
 
   // From decideParts()
   wait: number;
@@ -81,13 +85,15 @@ export function takeParts(steps: KeySteps, command: TakeCommand, now: number): T
 function locateKeys(steps: KeySteps, command: TakeCommand, now: number): TakeAnswer[] {
   const answers: TakeAnswer[] = [];
   for (const part of command.parts) {
-    const known = steps.space.findAndConvert(part.policy, part.key, now);
+    const unchanged = command.served && billFormerCalendar(steps, command, answers.length, now);
+    const known = unchanged ?? steps.space.findAndConvert(part.policy, part.key, now);
     const location = known ?? steps.add(part, now, answers);
     answers.push({
       part,
       location,
       isNewKey: known === undefined && !isShared(location),
-      state: stateAt(location, now),
+      isUncounted: unchanged !== undefined,
+      state: unchanged ? steps.peek(part, 0, now).state : stateAt(location, now),
       wait: 0,
       waits: new Array(part.policy.limits.length),
       blockedUs: 0,
@@ -97,6 +103,36 @@ function locateKeys(steps: KeySteps, command: TakeCommand, now: number): TakeAns
     });
   }
   return answers;
+}
+
+/** Only bills the units from before a change of the key's calendars. Returns undefined if they count as usual. */
+function billFormerCalendar(
+  { space }: KeySteps,
+  { parts, served, record }: TakeCommand,
+  index: number,
+  now: number,
+): KeyLocation | undefined {
+  const { policy, key } = parts[index]!;
+  const location = space.findAsStored(policy, key);
+  if (location === undefined || record?.holds) return undefined;
+
+  const { table, slot } = location;
+  const limits = table.limitsOf(slot);
+  if (joinCalendars(limits) === joinCalendars(policy.limits)) return undefined;
+
+  const spans = served!.spans[index]![policy.limits.findIndex(keepsPeriods)] ?? [];
+  const late = shiftSpans(spans, now - served!.now)
+    .filter(({ units }) => units > 0)
+    .map(({ units, at = now }) => ({ units, at }));
+  const metadata = billWithoutCounts(limits, table.stateWithMetadata(slot, now), late);
+  if (metadata === undefined) return undefined;
+
+  table.changePeriods(slot, now, () => metadata);
+  return location;
+}
+
+function joinCalendars(limits: readonly CompiledLimit[]): string {
+  return limits.flatMap((limit) => (keepsPeriods(limit) ? limit.rule : [])).join(" ");
 }
 
 /** Units that a node has served already need no decision. This only moves their spans to the store's clock. */
@@ -203,6 +239,13 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   const { permit = "", freshPermit, receiptUs = 0, record } = command;
   const { part, location, state, spans } = answer;
   const { policy, key, cost } = part;
+  if (answer.isUncounted) {
+    const none = policy.limits.map(() => []);
+    answer.receipt = takeSpansFrom(policy.limits, state, { cost, spans: none });
+    location.table.recountBytes(location.slot);
+    return;
+  }
+
   const refunds = receiptUs > 0 ? steps.ledgers.keepRefunds(part, receiptUs, now) : undefined;
 
   // A permit is a share of a concurrency limit. Its id is "" if the take asks for none.
@@ -214,9 +257,10 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   }
 
   steps.reportCharge(policy, key, spans ? countLasting(part, spans, now) : cost);
+  const stored = spans && metadataOf(location.table.stateWithMetadata(location.slot, now)).choice;
   if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice, now);
   answer.receipt = spans
-    ? takeServed(answer, spans, refunds)
+    ? takeServed(answer, spans, refunds, stored!)
     : takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
   location.table.chargeInactive(location.slot, cost, now);
 
@@ -233,6 +277,7 @@ function takeServed(
   { part: { policy, cost }, location, state, stopsAtLimit }: TakeAnswer,
   spans: KeySpans,
   refunds: readonly Refunds[] | undefined,
+  storedChoice: string,
 ): Receipt {
   const before = measureCounts(policy.limits, state);
   const receipt = takeSpansFrom(policy.limits, state, { cost, spans, stopsAtLimit }, refunds);
@@ -241,7 +286,7 @@ function takeServed(
   const unitsOf = (ofLimit: State) =>
     spans[ofLimit.index]!.filter(({ units }) => units > 0).map((span) => dateSpan(ofLimit, span));
   location.table.changePeriods(location.slot, state.now, (limits, keyState) =>
-    billLateUnits(limits, keyState, { unitsOf, before }),
+    billLateUnits(limits, keyState, { unitsOf, before, storedChoice }),
   );
   return receipt;
 }

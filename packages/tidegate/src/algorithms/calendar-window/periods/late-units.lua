@@ -90,12 +90,19 @@ end
 --   units        below 0 for a refund
 --   at           when they were served
 --   boundaries   only for a charge: those of the limit's windows around the present, in ascending order
+-- Returns true if a current period was in use, and all units are from before the current periods.
 function LateUnits.bill(key, lateByLimit, before)
   local record, windows = Windows.load(key)
+  local isInUse, hasLate, hasCurrent = false, false, false
   for _, window in ipairs(windows) do
     local used, isConcerned = before[window.index] - window.recorded, false
+    isInUse = isInUse or used > 0
     for _, late in ipairs(lateByLimit[window.index]) do
-      isConcerned = isConcerned or isLate(record, window, late.at)
+      if isLate(record, window, late.at) then
+        isConcerned, hasLate = true, true
+      else
+        hasCurrent = true
+      end
       used = used + place(record, window, late, used)
     end
     if isConcerned then
@@ -103,6 +110,31 @@ function LateUnits.bill(key, lateByLimit, before)
     end
   end
   Windows.save(key, windows)
+  return isInUse and hasLate and not hasCurrent
+end
+
+-- Bills units that were served under other calendars than the stored `windows` of the key with this name, and writes
+-- only its record. Returns false unless the periods of these windows are in use, and have begun after the units.
+function LateUnits.billWithoutCounts(name, windows, lateUnits)
+  for _, window in ipairs(windows) do
+    local isInUse = CalendarWindow.endOf(window.state) > Call.now and Windows.usedInPeriod(window) > 0
+    for _, late in ipairs(lateUnits) do
+      if not isInUse or late.at >= Windows.startOfPeriod(window) then
+        return false
+      end
+    end
+  end
+
+  local record = PeriodRecord.load({ name = name })
+  for _, window in ipairs(windows) do
+    for _, late in ipairs(lateUnits) do
+      local at = math.max(late.at, Call.now - CalendarWindow.FINAL_AFTER_US)
+      local period = findPeriod(record, window, at) or Drafts.open(record, window)
+      period.used = period.used + late.units
+    end
+  end
+  PeriodRecord.write({ name = name, record = record })
+  return true
 end
 
 return LateUnits

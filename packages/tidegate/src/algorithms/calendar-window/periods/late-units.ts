@@ -9,6 +9,7 @@
 
 import type { CompiledLimit } from "../../dispatch.ts";
 import { reachesWindow, type Span } from "../../span.ts";
+import { splitChoice } from "../../state/choice.ts";
 import { type KeyMetadata, metadataOf } from "../../state/metadata.ts";
 import { mapLimits, type State } from "../../state/state.ts";
 import { startOfCount } from "../../window-count.ts";
@@ -23,7 +24,14 @@ import {
   type StoredPeriod,
 } from "./record.ts";
 import { FINAL_AFTER_US, keepsPeriods } from "./retention.ts";
-import { listWindows, recordOf, type Window, withRecord } from "./windows.ts";
+import {
+  listWindows,
+  recordOf,
+  startOfPeriod,
+  usedInPeriod,
+  type Window,
+  withRecord,
+} from "./windows.ts";
 
 export interface LateUnits {
   /** Below 0 for a refund. */
@@ -37,6 +45,8 @@ export interface LateNews {
   unitsOf(state: State): readonly LateUnits[];
   /** The result of measureCounts(). */
   readonly before: readonly number[];
+  /** The choice that the key had before it got that of these units. */
+  readonly storedChoice?: string;
 }
 
 /** Returns the own units of each limit; undefined if none keeps its periods. */
@@ -62,7 +72,7 @@ export function dateSpan(state: State, span: Span): LateUnits {
 export function billLateUnits(
   limits: readonly CompiledLimit[],
   keyState: State,
-  { unitsOf, before }: LateNews,
+  { unitsOf, before, storedChoice = "" }: LateNews,
 ): KeyMetadata {
   const record = recordOf(keyState);
   const windows = listWindows(limits, keyState, record.open);
@@ -71,11 +81,44 @@ export function billLateUnits(
   );
   if (concerned.length === 0) return metadataOf(keyState);
 
+  // January's units must not put January's plan on a February that is in use.
+  const keepsChoice =
+    splitChoice(storedChoice).terms !== "" &&
+    windows.some(({ state, open }) => before[state.index]! > open.recorded) &&
+    windows.every((window) => unitsOf(window.state).every(({ at }) => isLate(record, window, at)));
+
   for (const window of concerned) {
     const { state, open } = window;
     let used = before[state.index]! - open.recorded;
     for (const late of unitsOf(state)) used += place(record, window, late, used);
     window.open = { since: open.since, recorded: ownUnitsOf(state) - used };
+  }
+  const metadata = withRecord(keyState, record, windows);
+  return keepsChoice ? { ...metadata, choice: storedChoice } : metadata;
+}
+
+/**
+ * Bills units that were served under other calendars than the key's stored `limits`. To convert the key would close its
+ * periods, so no count gets them. Returns undefined unless those periods are in use, and have begun after the units.
+ */
+export function billWithoutCounts(
+  limits: readonly CompiledLimit[],
+  keyState: State,
+  late: readonly LateUnits[],
+): KeyMetadata | undefined {
+  const record = recordOf(keyState);
+  const windows = listWindows(limits, keyState, record.open);
+  const isLater = (window: Window) =>
+    calendarEndOf(window.state) > keyState.now &&
+    usedInPeriod(window) > 0 &&
+    late.every(({ at }) => at < startOfPeriod(window));
+  if (late.length === 0 || windows.length === 0 || !windows.every(isLater)) return undefined;
+
+  for (const window of windows) {
+    for (const { units, at } of late) {
+      const period = findPeriod(record, window, Math.max(at, keyState.now - FINAL_AFTER_US));
+      (period ?? openDraft(record, window)).used += units;
+    }
   }
   return withRecord(keyState, record, windows);
 }

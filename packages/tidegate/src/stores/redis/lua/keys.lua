@@ -12,6 +12,7 @@
 --   endedLedger   the stored form of a ledger that has ended, which is written back unchanged; optional
 --   record        its closed periods, once a command has needed them; see calendar-window/periods/record.lua
 --   unconverted   if it is stored under other limits: the text of that record without the effects of the conversion
+--   otherWindows  if it is stored under other calendars: their windows, see calendar-window/periods/windows.lua
 --   value         the stored string without its trailer; false if the key is missing
 --   trailer       the stored spans of its sliding windows, or ''
 --   oldEnd        an instant that its expiry in Redis covers; 0 if that is unknown
@@ -51,6 +52,13 @@ function Keys.forPeek(position)
     peeked[position] = key
   end
   return key
+end
+
+-- Returns a key that is never written, and that no other command sees; nil if an earlier command has changed it.
+-- The caller may write its record.
+function Keys.forRecord(position)
+  peeked[position] = nil
+  return not changed[position] and KeyReader.read(position, FOR_PEEK) or nil
 end
 
 -- Turns a key from forPeek() into one from forChange(). The peek must not have skipped any entries.

@@ -97,6 +97,12 @@ function Metadata.read(key)
   return rulesAt
 end
 
+-- Whether a key's value is stored under these rules.
+function Metadata.hasRules(value, rules)
+  local rulesAt = Metadata.read({ value = value, metadata = Metadata.NONE })
+  return rulesAt and string.sub(value, rulesAt, rulesAt + #rules) == rules .. '|'
+end
+
 -- Returns the inactive counts of a key, to change them, and its merged count.
 function Metadata.loadInactive(key)
   local metadata = unshare(key)
@@ -160,6 +166,11 @@ function Metadata.storeChoice(key)
   else
     key.metadata.choice = key.policy.choice
   end
+end
+
+-- Undoes storeChoice().
+function Metadata.restoreChoice(key, choice)
+  unshare(key).choice = choice
 end
 
 return Metadata

@@ -11,11 +11,16 @@
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local FixedWindow = require('fixed-window/arithmetic')
+local KeyState = require('key-state')
+local Keys = require('keys')
 local LateUnits = require('periods/late-units')
+local Metadata = require('metadata')
 local PeriodRecord = require('periods/record')
+local Policies = require('policies')
 local SlidingLog = require('sliding-log/arithmetic')
 local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
+local Windows = require('periods/windows')
 
 local Spans = {}
 
@@ -36,6 +41,11 @@ end
 
 -- Charges the units that still count, by default even beyond the limits. `unitsByLimit` receives their number.
 function Spans.charge(key, listsByLimit, unitsByLimit)
+  local storedChoice = key.metadata.choice
+  if key.policy.hasCounts then
+    KeyState.storeChoice(key)
+  end
+
   local before, lateByLimit = key.policy.keepsPeriods and LateUnits.measureCounts(key), {}
 
   for index, limit in ipairs(key.limits) do
@@ -58,14 +68,46 @@ function Spans.charge(key, listsByLimit, unitsByLimit)
     unitsByLimit[index], lateByLimit[index] = charged, late
   end
 
-  if before then
-    LateUnits.bill(key, lateByLimit, before)
+  -- January's units must not put January's plan on a February that is in use.
+  local keepsChoice = before and LateUnits.bill(key, lateByLimit, before)
+  if keepsChoice and storedChoice ~= key.metadata.choice and Windows.termsOf(storedChoice) ~= '' then
+    Metadata.restoreChoice(key, storedChoice)
   end
 
   local periods = listsByLimit[#key.limits + 1]
   if periods ~= '' then
     PeriodRecord.merge(key, periods)
   end
+end
+
+-- Returns the dated units of the first limit that keeps its periods.
+local function listLateUnits(limits, listsByLimit)
+  local late = {}
+  for index, limit in ipairs(limits) do
+    if limit.keptDays then
+      local list = listsByLimit[index]
+      for at = 4, #list, 3 do
+        if list[at] > 0 then
+          late[#late + 1] = { units = list[at], at = Call.now + list[at + 2] }
+        end
+      end
+      break
+    end
+  end
+  return late
+end
+
+-- Only bills the units from before a change of the key's calendars, because to convert the key would close its current
+-- periods. Returns the key as a peek sees it; nil if the units must be charged as usual.
+function Spans.billWithoutCounts(position, listsByLimit)
+  local policy, value = Policies.byKey[position], Call.values[position]
+  if not value or Metadata.hasRules(value, policy.rules) or listsByLimit[#policy.limits + 1] ~= '' then
+    return nil
+  end
+
+  local late = listLateUnits(policy.limits, listsByLimit)
+  local key = #late > 0 and Keys.forRecord(position)
+  return key and key.otherWindows and LateUnits.billWithoutCounts(key.name, key.otherWindows, late) and key or nil
 end
 
 return Spans
