@@ -7,7 +7,7 @@ import { APPLICATION_TIMEOUT_MS } from "./policy/policy-options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import { reuseStore } from "./ports/reuse-store.ts";
 import type { StoreLink } from "./ports/shared-store.ts";
-import type { StoredKey } from "./ports/stored-keys.ts";
+import type { ListOptions, StoredKey } from "./ports/stored-keys.ts";
 import { watchFreezes } from "./runtime/freeze-watch.ts";
 import { watchPauses } from "./runtime/pause-watch.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
@@ -61,10 +61,10 @@ function createStore(options: RedisStoreOptions, valid: ValidOptions, useSocket:
   };
 
   // For a `url`, this opens a connection of its own, because a proxy may close one on which it receives SCAN.
-  async function* listKeys(start: string): AsyncGenerator<StoredKey> {
+  async function* listKeys(start: string, wanted?: ListOptions): AsyncGenerator<StoredKey> {
     const commands = connect();
     try {
-      yield* scanKeys(commands, { prefix: valid.prefix, start });
+      yield* scanKeys(commands, { prefix: valid.prefix, start, ...wanted });
     } finally {
       commands.close?.();
     }

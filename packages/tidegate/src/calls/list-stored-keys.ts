@@ -16,7 +16,7 @@ export async function* listStoredKeys(limiter: Limiter, policy: string): AsyncGe
     throw new TidegateError("STORE_UNAVAILABLE", "this store cannot list its keys");
   }
 
-  for await (const stored of lister.listKeys(entry.name)) {
+  for await (const stored of lister.listKeys(entry.name, { mustBeComplete: true })) {
     if (stored.policy === entry.name) yield stored.key;
   }
 }

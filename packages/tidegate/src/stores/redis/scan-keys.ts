@@ -1,6 +1,6 @@
 // Lists the keys of policies that a Redis has, on all servers of a Cluster.
 
-import type { StoredKey } from "../../ports/stored-keys.ts";
+import type { ListOptions, StoredKey } from "../../ports/stored-keys.ts";
 import { CLUSTER_SLOTS, slotOf } from "./protocol/cluster-slot.ts";
 import { KEY_VERSION, parseKeyName } from "./protocol/key.ts";
 import type { RedisCommands } from "./redis-commands.ts";
@@ -15,11 +15,11 @@ const RESHARDING = "the Cluster is moving slots between its servers; try again a
 
 /**
  * See KeyLister.
- * @throws if a server fails or does not allow SCAN, or if the list may be incomplete.
+ * @throws if a server fails or does not allow SCAN, or if a list that must be complete may not be.
  */
 export async function* scanKeys(
   commands: RedisCommands,
-  { prefix, start }: { prefix: string; start: string },
+  { prefix, start, mustBeComplete }: ListOptions & { prefix: string; start: string },
 ): AsyncGenerator<StoredKey> {
   // The application's own client may put a `keyPrefix` before each name.
   const mayAddPrefix = commands.close === undefined;
@@ -32,7 +32,7 @@ export async function* scanKeys(
   await commands.whenReady?.(ping);
 
   const tags = findTagOfEachServer(commands);
-  const slotsBefore = await describeSlots(commands, tags);
+  const slotsBefore = mustBeComplete && (await describeSlots(commands, tags));
 
   for (const tag of tags) {
     let cursor = "0";
@@ -46,7 +46,7 @@ export async function* scanKeys(
       const command = ["SCAN", cursor, "MATCH", pattern, "COUNT", PAGE_SIZE];
       const reply = await commands.send(tag, command, CALL_TIMEOUT_MS);
       const [next, names, ...ofOtherShards] = reply as [string | number, string[], ...unknown[]];
-      if (ofOtherShards.length > 0) {
+      if (mustBeComplete && ofOtherShards.length > 0) {
         throw new Error("a proxy, such as Envoy, has answered SCAN for several servers at once");
       }
       if (!Array.isArray(names)) throw new Error("the reply to SCAN has no names");
@@ -60,7 +60,9 @@ export async function* scanKeys(
     } while (cursor !== "0");
   }
 
-  if ((await describeSlots(commands, tags)) !== slotsBefore) throw new Error(RESHARDING);
+  if (mustBeComplete && (await describeSlots(commands, tags)) !== slotsBefore) {
+    throw new Error(RESHARDING);
+  }
 }
 
 /**

@@ -10,11 +10,20 @@ function scanCluster(...slotsByCall: string[]) {
       ? ["0", ["t:v3:{api:ada}"]]
       : `a1 127.0.0.1:1@2 myself,master - 0 0 1 connected ${slotsByCall.shift()}\n`;
   const commands: RedisCommands = { cluster: true, ordered: true, nodeOf: () => "first", send };
-  return Array.fromAsync(scanKeys(commands, { prefix: "t", start: "api" }));
+  return Array.fromAsync(scanKeys(commands, { prefix: "t", start: "api", mustBeComplete: true }));
 }
 
 test("a scan of a Cluster succeeds if its servers have kept all slots", async () => {
   assert.deepEqual(await scanCluster("0-16383", "0-16383"), [{ policy: "api", key: "ada" }]);
+});
+
+test("a search for plain keys takes what a proxy returns, but an export fails", async () => {
+  const send = async () => ["0", ["t:v3:{api:ada}"], "0", []];
+  const commands: RedisCommands = { cluster: false, ordered: true, send };
+  const scan = (mustBeComplete: boolean) =>
+    Array.fromAsync(scanKeys(commands, { prefix: "t", start: "api", mustBeComplete }));
+  assert.deepEqual(await scan(false), [{ policy: "api", key: "ada" }]);
+  await assert.rejects(scan(true), /a proxy, such as Envoy/);
 });
 
 test.for([
