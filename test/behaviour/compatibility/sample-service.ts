@@ -34,7 +34,7 @@ export const SAMPLE_ACCESS = {
   anonymous: { permissions: ["check", "hold", "choose", "reset", "block"] },
 };
 
-const SELECT_ALL_ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'owner'
+const SELECT_ALL_ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name NOT IN ('owner', 'move')
   UNION ALL SELECT 'counts/' || id, page FROM counts UNION ALL SELECT 'changes/' || id, page FROM changes
   UNION ALL SELECT 'history/' || name, step FROM history`;
 

@@ -4,7 +4,7 @@ import { messageOf } from "tidegate/internal/platform";
 import type { LivePolicy } from "tidegate-control";
 import { toIso } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
-import { decodeLosses, type Loss } from "../../node/billing/losses.ts";
+import { CUT_OFF_MS, decodeLosses, type Loss } from "../../node/billing/losses.ts";
 import { collectReports } from "../../node/reports/status.ts";
 import type { PossibleLoss } from "../../node/reports/usage-resources.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
@@ -23,10 +23,12 @@ export async function listLosses(
     });
   }
 
-  const shared = coordination === "local" ? undefined : await node.sharedLosses(fromMs).catch(fail);
+  const shared =
+    coordination === "local" ? undefined : await node.sharedLosses(fromMs - CUT_OFF_MS).catch(fail);
   const { keptSinceMs, losses } = shared ? decodeLosses(shared, toMs) : node.localLosses;
+  const endOf = (loss: Loss) => loss.toMs + (shared && loss.kind === "process" ? CUT_OFF_MS : 0);
   const inRange = losses
-    .filter((loss) => loss.toMs >= fromMs && loss.fromMs < toMs && (loss.policy ?? name) === name)
+    .filter((loss) => endOf(loss) >= fromMs && loss.fromMs < toMs && (loss.policy ?? name) === name)
     .map(describeLoss);
   if (keptSinceMs <= fromMs) return inRange;
 

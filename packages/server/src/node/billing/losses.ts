@@ -11,7 +11,10 @@ import { type Database, setMeta } from "../database/database.ts";
 
 /** The row of the table `meta`. */
 export const LOSSES_ROW = "losses";
-export const KEEP_MS = KEPT_DAYS.year * 86_400_000;
+const DAY_MS = 86_400_000;
+export const KEEP_MS = KEPT_DAYS.year * DAY_MS;
+/** A process that is cut off goes on serving. An export assumes that it may have done so for this long. */
+export const CUT_OFF_MS = DAY_MS;
 const MAX_OWN_LOSSES = 1_000;
 
 /** All times are in milliseconds since 1970. */
@@ -44,25 +47,58 @@ export class ProcessLosses {
   readonly #predecessors = new Set<string>();
   /** By their text, until Redis has them. */
   readonly #unsent = new Map<string, Loss>();
+  /** By policy: the dropped units of the latest day, which share one entry. */
+  readonly #dropped = new Map<string | undefined, Loss>();
+  /** The texts of such entries that a larger sum has replaced. */
+  readonly #replaced = new Set<string>();
   /** Names cannot identify a process: every instance on Cloud Run is called "localhost". */
   readonly #id = drawBytes(8).toHex();
   #entry: string | undefined;
-  #keptSinceMs: number | undefined;
+  /** Until Redis has the record of a move. A Redis that is emptied later must not get its date again. */
+  #adopted: { readonly keptSinceMs: number; readonly onSent: () => void } | undefined;
+  #succeedsName = false;
 
   /** Call it before the first heartbeat, unless the process decides no requests. */
   begin(name: string): void {
     this.node = name;
     this.#entry = `${name} ${this.#id}`;
+    if (this.#succeedsName) this.#predecessors.add(name);
   }
 
-  add(loss: Loss): void {
-    this.#unsent.set(JSON.stringify({ ...loss, process: this.#id }), loss);
+  get hasUnsent(): boolean {
+    return this.#unsent.size > 0;
+  }
+
+  addDropped(loss: Loss & { readonly units: number }): void {
+    const earlier = this.#dropped.get(loss.policy);
+    let sum: Loss = loss;
+    if (earlier && Math.floor(earlier.toMs / DAY_MS) === Math.floor(loss.toMs / DAY_MS)) {
+      this.#unsent.delete(this.#textOf(earlier));
+      this.#replaced.add(this.#textOf(earlier));
+      sum = {
+        ...loss,
+        units: earlier.units! + loss.units,
+        fromMs: Math.min(earlier.fromMs, loss.fromMs),
+        toMs: Math.max(earlier.toMs, loss.toMs),
+      };
+    }
+    this.#dropped.set(loss.policy, sum);
+    this.#unsent.set(this.#textOf(sum), sum);
+  }
+
+  #textOf(loss: Loss): string {
+    return JSON.stringify({ ...loss, process: this.#id });
   }
 
   /** Takes over the record of a service whose counts have moved into Redis. */
-  adopt({ keptSinceMs, losses }: LossRecord): void {
-    this.#keptSinceMs = keptSinceMs;
-    for (const loss of losses) this.add(loss);
+  adopt({ keptSinceMs, losses }: LossRecord, onSent: () => void): void {
+    this.#adopted = { keptSinceMs, onSent };
+    for (const loss of losses) this.#unsent.set(this.#textOf(loss), loss);
+  }
+
+  /** A backlog that Tidegate 0.3 has saved lists no processes. Its entry is the bare name of this node. */
+  succeedOwnName(): void {
+    this.#succeedsName = true;
   }
 
   succeed(entries: readonly string[]): void {
@@ -79,15 +115,22 @@ export class ProcessLosses {
   listNews({ isDone }: { readonly isDone: boolean }): LossNews {
     const unsent = [...this.#unsent].map(([text, { toMs }]) => ({ text, atMs: toMs }));
     const predecessors = [...this.#predecessors];
+    const replaced = [...this.#replaced];
+    const adopted = this.#adopted;
     const own = this.#entry === undefined ? [] : [this.#entry];
     return {
       keepMs: KEEP_MS,
-      keptSinceMs: this.#keptSinceMs,
+      keptSinceMs: adopted?.keptSinceMs,
       added: isDone ? unsent : [...unsent, ...own.map((text) => ({ text }))],
-      removed: isDone ? [...predecessors, ...own] : predecessors,
+      removed: [...predecessors, ...replaced, ...(isDone ? own : [])],
       confirm: () => {
         for (const { text } of unsent) this.#unsent.delete(text);
         for (const entry of predecessors) this.#predecessors.delete(entry);
+        for (const text of replaced) this.#replaced.delete(text);
+        if (adopted === undefined) return;
+
+        this.#adopted = undefined;
+        adopted.onSent();
       },
     };
   }

@@ -5,6 +5,7 @@
 
 import { type Limiter, TidegateError } from "tidegate";
 import { updateTerms, withLongTimeout } from "tidegate/internal/service";
+import type { Follower } from "tidegate-control";
 import { createSlicer, nextTick, type Timers, within, withoutOverlap } from "tidegate-control/base";
 import type { Versions } from "../changes/compare-files.ts";
 
@@ -19,6 +20,7 @@ export class TermUpdates {
   /** As "policy:key". The keys are those of overrides and grants, which have a bound. */
   readonly #waiting = new Set<string>();
   readonly #stopRetrying: () => void;
+  #isClosed = false;
 
   constructor(limiter: Limiter, timers: Timers) {
     this.#limiter = limiter;
@@ -43,7 +45,19 @@ export class TermUpdates {
     }
   }
 
+  /** Adds all keys with a plan or a grant, which may have got it while this node was down. */
+  async addAll(control: Follower): Promise<void> {
+    let count = 0;
+    for (const [policy, key] of listPurchases(control)) {
+      if (this.#isClosed) return;
+      this.add(policy, key);
+      count += 1;
+      if (count % BATCH_SIZE === 0) await Promise.all([this.#flush(), nextTick(this.#timers)]);
+    }
+  }
+
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#stopRetrying();
     if (this.#waiting.size > 0) await within(CLOSE_TIMEOUT_MS, this.#timers, this.#flush());
   }
@@ -75,5 +89,16 @@ export class TermUpdates {
       return false;
     }
     return true;
+  }
+}
+
+function* listPurchases({ policies, changes }: Follower): Generator<[policy: string, key: string]> {
+  for (const { name, overrides } of policies.byName.values()) {
+    for (const { options } of overrides.entries()) {
+      if (options.plan !== undefined) yield [name, options.key];
+    }
+  }
+  for (const { kind, policy, key } of changes.log.changes) {
+    if (kind === "grant") yield [policy, key!];
   }
 }

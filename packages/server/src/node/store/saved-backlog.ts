@@ -60,14 +60,15 @@ export class SavedBacklog {
 
   /** Returns what a heartbeat or the goodbye must bring to Redis. */
   listLossNews({ isLeaving }: { isLeaving: boolean }): LossNews {
-    this.#collectDropped();
+    // While heartbeats fail, the backlog goes on adding up its dropped units.
+    if (isLeaving || !this.losses.hasUnsent) this.#collectDropped();
     return this.losses.listNews({ isDone: isLeaving && this.#countEntries() === 0 });
   }
 
   #collectDropped(): void {
     for (const { policy, units, from, to } of this.#findBacklog()?.takeDropped() ?? []) {
       const times = { fromMs: Math.floor(from / 1_000), toMs: Math.ceil(to / 1_000) };
-      this.losses.add({ kind: "dropped", node: this.losses.node, policy, units, ...times });
+      this.losses.addDropped({ kind: "dropped", node: this.losses.node, policy, units, ...times });
     }
   }
 
@@ -87,7 +88,10 @@ export class SavedBacklog {
 
     this.#isOnDisk = true;
     // The service from which a backup was taken has sent these entries since.
-    if (database.loss === undefined) this.#add(saved);
+    if (database.loss !== undefined) return true;
+
+    if (saved.processes === undefined) this.losses.succeedOwnName();
+    this.#add(saved);
     return true;
   }
 

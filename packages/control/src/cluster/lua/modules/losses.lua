@@ -5,7 +5,8 @@ local SortedSet = require('sorted-set')
 
 local Losses = {}
 
--- Only processes that crash in a loop for weeks reach this number. The oldest entries then go.
+-- Only processes that crash in a loop for weeks reach this number. The oldest entries then go, and exports
+-- name the whole time up to them instead.
 local MAX_ENTRIES = 10000
 
 function Losses.update(lossesKey, keptSinceKey, news, nowMs)
@@ -23,7 +24,11 @@ function Losses.update(lossesKey, keptSinceKey, news, nowMs)
   end
 
   local beyondBound = redis.call('ZRANGE', lossesKey, -1 - MAX_ENTRIES, -1 - MAX_ENTRIES, 'WITHSCORES')
-  redis.call('ZREMRANGEBYSCORE', lossesKey, 0, math.max(nowMs - news.keepMs, tonumber(beyondBound[2] or 0)))
+  local trimmedMs = tonumber(beyondBound[2] or 0)
+  if trimmedMs > 0 and trimmedMs >= (tonumber(redis.call('MGET', keptSinceKey)[1]) or 0) then
+    redis.call('SET', keptSinceKey, trimmedMs + 1, 'PX', news.keepMs)
+  end
+  redis.call('ZREMRANGEBYSCORE', lossesKey, 0, math.max(nowMs - news.keepMs, trimmedMs))
   redis.call('PEXPIRE', lossesKey, news.keepMs)
 end
 
