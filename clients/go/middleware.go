@@ -3,7 +3,9 @@ package tidegate
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
+	"strings"
 
 	"tidegate/internal/httpwrap"
 )
@@ -34,13 +36,23 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 				Address:      r.RemoteAddr,
 				ForwardedFor: r.Header.Values("X-Forwarded-For"),
 				Header:       r.Header.Values,
-				Path:         r.URL.Path,
+				Path:         originalPath(r),
 			}
 			if err := options.Serve(r.Context(), c, r, peer, respond); err != nil {
 				writeFailure(w, r)
 			}
 		})
 	}
+}
+
+// originalPath returns the path that the proxy has seen, even if a handler such as http.StripPrefix has changed r.URL.
+func originalPath(r *http.Request) string {
+	escaped, _, _ := strings.Cut(r.RequestURI, "?")
+	path, err := url.PathUnescape(escaped)
+	if err != nil || !strings.HasPrefix(path, "/") {
+		return r.URL.Path
+	}
+	return path
 }
 
 // writeFailure responds to a request that could not be decided, or whose client has left.

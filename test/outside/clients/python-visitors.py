@@ -10,8 +10,9 @@ from urllib.parse import unquote
 
 from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
-from tidegate_client._middleware import visitor_finder
+from tidegate_client._middleware import omissions
 from tidegate_client._middleware.address import address_key
+from tidegate_client._middleware.address_keys import AddressKeys
 from tidegate_client._middleware.origin import Origin
 from tidegate_client._middleware.visitor_finder import VisitorFinder
 
@@ -69,17 +70,32 @@ class Visitors(unittest.TestCase):
                 visitor = VisitorFinder().find(from_uvicorn("127.0.0.1", {**VISITOR, "x-forwarded-for": hops}))
                 self.assertEqual(address_key(visitor.address, 64), "192.0.2.1")
 
-    def test_omissions_expire_and_are_bounded(self):
+    def test_a_flood_of_paths_evicts_no_omission(self):
         finder = VisitorFinder()
-        peers = [f"10.0.{index >> 8}.{index & 255}" for index in range(1_001)]
-        for peer in peers:
-            finder.find(from_wsgi(peer, VISITOR))
 
-        self.assertEqual(finder.find(from_wsgi(peers[0], FORGED)).address, "203.0.113.1")
-        self.assertEqual(finder.find(from_wsgi(peers[1], FORGED)).address, peers[1])
-        later = visitor_finder.time.monotonic() + 3_601
-        with mock.patch.object(visitor_finder.time, "monotonic", return_value=later):
-            self.assertEqual(finder.find(from_wsgi(peers[1], FORGED)).address, "203.0.113.1")
+        def find(headers, path, second):
+            with mock.patch.object(omissions.time, "monotonic", lambda: second):
+                return finder.find(from_wsgi("10.0.0.1", headers, path)).address
+
+        find(VISITOR, "/login", 0)
+        for index in range(3_000):
+            find(VISITOR, f"/r{index}", 0)
+        self.assertEqual(find(FORGED, "/login", 0), "10.0.0.1")
+        self.assertEqual(find(FORGED, "/r2999", 0), "203.0.113.1")
+
+        find(VISITOR, "/login", 1_800)
+        find(VISITOR, "/signup", 3_600)
+        self.assertEqual(find(FORGED, "/login", 3_600), "10.0.0.1")
+        self.assertEqual(find(FORGED, "/signup", 3_600), "10.0.0.1")
+        self.assertEqual(find(FORGED, "/signup", 7_200), "203.0.113.1")
+
+    def test_a_private_address_from_any_header_is_reported_as_relayed(self):
+        for headers, advice in ({"x-real-ip": "10.0.0.9"}, "in place of its"), ({}, "has named no visitor"):
+            keys = AddressKeys(None, 64, self.fail)
+            key = keys.resolve(from_wsgi("10.0.0.1", headers, f"/{len(headers)}"))
+            with self.subTest(advice), self.assertLogs(level="WARNING") as logs:
+                keys.warn_if_proxy_denied(mock.Mock(allowed=False, key=key))
+                self.assertIn(advice, logs.output[0])
 
 
 unittest.main()

@@ -6,14 +6,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
 const (
 	forwardedFor     = "x-forwarded-for"
-	omissionTTL      = time.Hour
-	maxOmissions     = 3000
 	maxSegmentLength = 64
 )
 
@@ -33,13 +30,9 @@ var (
 // header writes it always. So once a real visitor has arrived without one, that header counts as forged from this peer.
 // Proxies are configured by path, so this holds only for the first segment of that visitor's path.
 type Finder struct {
-	headers []string
-
-	mu        sync.RWMutex
-	omissions map[omission]time.Time // until when each is known
+	headers   []string
+	omissions omissions
 }
-
-type omission struct{ peer, header, segment string }
 
 // NewFinder returns a Finder that knows no peer yet.
 func NewFinder() *Finder {
@@ -50,7 +43,7 @@ func NewFinder() *Finder {
 			headers = slices.Insert(others, 0, host.header)
 		}
 	}
-	return &Finder{headers: headers, omissions: map[omission]time.Time{}}
+	return &Finder{headers: headers, omissions: omissions{expiresAt: map[omission]time.Time{}}}
 }
 
 // Find returns the address that counts as the visitor.
@@ -65,7 +58,7 @@ func (f *Finder) Find(p Peer) Client {
 		return traceHops(append(hops, p.Address), p)
 	}
 
-	if f.omits(peer, forwardedFor, p.Path) {
+	if !f.omissions.isEmpty() && f.omissions.has(peer, forwardedFor, firstSegment(p.Path)) {
 		return Client{Address: p.Address, Doubt: Silent}
 	}
 	return Client{Address: p.Address}
@@ -79,10 +72,9 @@ func (f *Finder) readWrittenHeader(peer string, p Peer) []string {
 		case value == "":
 			// A health check or a developer's browser may reach the application past its proxy, but has neither sign.
 			if slices.ContainsFunc(f.headers, p.hasHeader) || p.isFromPublicPage() {
-				// The copy does not keep the whole request line in memory.
-				f.record(omission{peer, name, strings.Clone(firstSegment(p.Path))})
+				f.omissions.record(peer, name, firstSegment(p.Path))
 			}
-		case f.omits(peer, name, p.Path):
+		case !f.omissions.isEmpty() && f.omissions.has(peer, name, firstSegment(p.Path)):
 		case name == "forwarded":
 			return readForwarded(value)
 		default:
@@ -92,37 +84,10 @@ func (f *Finder) readWrittenHeader(peer string, p Peer) []string {
 	return nil
 }
 
-func (f *Finder) omits(peer, header, requestPath string) bool {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	if len(f.omissions) == 0 {
-		return false
-	}
-	until, ok := f.omissions[omission{peer, header, firstSegment(requestPath)}]
-	return ok && time.Now().Before(until)
-}
-
-func (f *Finder) record(o omission) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.omissions[o] = time.Now().Add(omissionTTL)
-	if len(f.omissions) <= maxOmissions {
-		return
-	}
-
-	oldest := o
-	for other, until := range f.omissions {
-		if until.Before(f.omissions[oldest]) {
-			oldest = other
-		}
-	}
-	delete(f.omissions, oldest)
-}
-
 // firstSegment reads a path as nginx does to choose a location, so that "/api/../health" has "health".
 func firstSegment(requestPath string) string {
 	segment, _, _ := strings.Cut(path.Clean("/" + requestPath)[1:], "/")
-	return strings.ToLower(segment[:min(len(segment), maxSegmentLength)])
+	return segment[:min(len(segment), maxSegmentLength)]
 }
 
 func (p Peer) hasHeader(name string) bool { return p.header(name) != "" }

@@ -70,21 +70,30 @@ func TestTheSharedCases(t *testing.T) {
 	}
 }
 
-func TestOmissionsExpireAndAreBounded(t *testing.T) {
+func TestAFloodOfPathsEvictsNoOmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		finder := NewFinder()
-		for index := range 1001 {
-			find(finder, fmt.Sprintf("10.0.%d.%d", index>>8, index&255), visitor)
-			time.Sleep(time.Millisecond)
+		visit := func(target string) { findAt(finder, "10.0.0.1", visitor, target) }
+		forge := func(target string) string {
+			key, _ := findAt(finder, "10.0.0.1", forged, target)
+			return key
 		}
+		visit("/login")
+		for index := range 3000 {
+			visit(fmt.Sprint("/r", index))
+		}
+		assert.Equal(t, "key of the oldest path", forge("/login"), "10.0.0.1")
+		assert.Equal(t, "key beyond the bound", forge("/r2999"), "203.0.113.1")
 
-		key, _ := find(finder, "10.0.0.0", forged)
-		assert.Equal(t, "key behind the oldest peer", key, "203.0.113.1")
-		key, _ = find(finder, "10.0.0.1", forged)
-		assert.Equal(t, "key behind the next one", key, "10.0.0.1")
+		time.Sleep(30 * time.Minute)
+		visit("/login")
+		time.Sleep(30 * time.Minute)
+		visit("/signup")
+		assert.Equal(t, "key of the renewed path", forge("/login"), "10.0.0.1")
+		assert.Equal(t, "key of a path after the flood", forge("/signup"), "10.0.0.1")
 
 		time.Sleep(time.Hour)
-		key, _ = find(finder, "10.0.0.1", forged)
-		assert.Equal(t, "key after an hour", key, "203.0.113.1")
+		assert.Equal(t, "key after an hour", forge("/signup"), "203.0.113.1")
+		assert.Equal(t, "all omissions are deleted", finder.omissions.isEmpty(), true)
 	})
 }

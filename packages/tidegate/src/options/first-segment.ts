@@ -7,8 +7,7 @@ const ORIGIN_OR_QUERY = /^\w+:\/\/[^/?#]*|[?#].*/gs;
 const ESCAPED_ASCII = /%[0-7][\da-f]/gi;
 
 /**
- * Reads the path as nginx does to choose a location, so "/api/..%2Fhealth" has "health". The result is in lower case,
- * because Express takes "/LOGIN" for "/login".
+ * Reads the path as nginx does to choose a location, so "/api/..%2Fhealth" has "health".
  * @param target a path with its query, or a whole URL.
  */
 export function readFirstSegment(target: string): string {
@@ -19,5 +18,5 @@ export function readFirstSegment(target: string): string {
     if (segment === "..") segments.pop();
     else if (segment !== "" && segment !== ".") segments.push(segment);
   }
-  return (segments[0] ?? "").slice(0, MAX_LENGTH).toLowerCase();
+  return (segments[0] ?? "").slice(0, MAX_LENGTH);
 }

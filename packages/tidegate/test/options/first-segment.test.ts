@@ -5,7 +5,7 @@ import { readFirstSegment } from "../../src/options/first-segment.ts";
 test.for([
   ["", ""],
   ["/?next=/login", ""],
-  ["//./Login/", "login"],
+  ["//./Login/", "Login"],
   ["/../api/%2e%2e/ws", "ws"],
   ["https://shop.example:8443/api/orders#/..", "api"],
   ["/100%/%ff", "100%"],

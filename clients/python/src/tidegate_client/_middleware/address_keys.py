@@ -50,10 +50,11 @@ class AddressKeys:
         self._ipv6_prefix = ipv6_prefix
         self._warn_once = warn_once
         self._last_doubted: tuple[str, ClientAddress] | None = None
+        self._last: tuple[str, ClientAddress, Origin] | None = None
         self._reported_doubts: set[Doubt] = set()
 
     def resolve(self, origin: Origin) -> str:
-        """Return the key of a request. If it may be a proxy's, remember it for warn_if_proxy_denied()."""
+        """Return the key of a request. Remember it for warn_if_proxy_denied()."""
         # Starlette's TestClient has this name in place of an address.
         if origin.peer == "testclient":
             origin = origin._replace(peer="127.0.0.1")
@@ -64,20 +65,32 @@ class AddressKeys:
             if not is_trusted:
                 self._warn_once(FORWARDED_FOR_IGNORED)
 
-        if client.doubt is None and find_proxy_kind(client.address) == "private":
-            client = client._replace(doubt="relayed" if client.address in origin.forwarded_for else "direct")
-
         key = address_key(client.address, self._ipv6_prefix)
+        self._last = key, client, origin
         if client.doubt is not None:
             self._last_doubted = key, client
         return key
 
     def warn_if_proxy_denied(self, decision: Decision) -> None:
         """Warn once for each cause if the key of a denial may be the address of a proxy."""
-        if decision.allowed or self._last_doubted is None:
+        if decision.allowed or self._last is None:
             return
 
-        key, (_, doubt, depth) = self._last_doubted
-        if decision.key == key and doubt is not None and doubt not in self._reported_doubts:
+        key, client, origin = self._last
+        if self._last_doubted is not None and self._last_doubted[0] == decision.key:
+            key, client = self._last_doubted
+        if key != decision.key:
+            return
+
+        doubt = client.doubt or _find_private_doubt(client.address, origin)
+        if doubt is not None and doubt not in self._reported_doubts:
             self._reported_doubts.add(doubt)
-            log.warning(PROXY_DENIED[doubt].format(key=key, depth=depth))
+            log.warning(PROXY_DENIED[doubt].format(key=key, depth=client.depth))
+
+
+def _find_private_doubt(address: str, origin: Origin) -> Doubt | None:
+    """No visitor from the internet has a private address."""
+    if find_proxy_kind(address) != "private":
+        return None
+    # uvicorn may have taken the peer from X-Forwarded-For.
+    return "direct" if address == origin.peer and address not in origin.forwarded_for else "relayed"

@@ -8,19 +8,15 @@ Proxies are configured by path, so this holds only for the first segment of that
 import os
 import posixpath
 import re
-import threading
-import time
-from collections import OrderedDict
 
 from .address import ClientAddress, parse_hop
 from .known_proxies import CLOUDFLARE_HEADER, CLOUDFLARE_WORKER_HEADER, HOST_HEADERS, find_proxy_kind
+from .omissions import Omissions
 from .origin import Origin
 
 FORWARDED_FOR = "x-forwarded-for"
 HEADERS = (FORWARDED_FOR, "forwarded", "x-real-ip")
 
-OMISSION_TTL_SECONDS = 3_600
-MAX_OMISSIONS = 3_000
 MAX_SEGMENT_LENGTH = 64
 
 PUBLIC_PAGE = re.compile(
@@ -31,9 +27,6 @@ FOR_PARAMETER = re.compile(r"(?:^|;)\s*for=([^;]*)", re.I)
 
 LOOPBACKS = ("127.0.0.1", "::1")
 
-type Omission = tuple[str, str, str]
-"""A peer, a header, and the first segment of a path."""
-
 
 class VisitorFinder:
     """Remembers which headers each private peer omits."""
@@ -41,8 +34,7 @@ class VisitorFinder:
     def __init__(self) -> None:
         of_host = [header for variable, header in HOST_HEADERS.items() if os.environ.get(variable)]
         self._headers = tuple(dict.fromkeys([*of_host, *HEADERS]))
-        self._omissions: OrderedDict[Omission, float] = OrderedDict()
-        self._lock = threading.Lock()
+        self._omissions = Omissions()
 
     def find(self, origin: Origin) -> ClientAddress:
         """Return the address that counts as the visitor."""
@@ -72,27 +64,17 @@ class VisitorFinder:
                 return _read_hops(name, value)
             # A health check or a developer's browser may reach the application past its proxy, but has neither sign.
             if not value and (any(map(origin.header, self._headers)) or _is_from_public_page(origin)):
-                self._record((peer, name, _read_first_segment(origin.path)))
+                self._omissions.record(peer, name, _read_first_segment(origin.path))
         return []
 
     def _omits(self, peer: str, name: str, origin: Origin) -> bool:
-        if not self._omissions:
-            return False
-        return self._omissions.get((peer, name, _read_first_segment(origin.path)), 0) > time.monotonic()
-
-    def _record(self, omission: Omission) -> None:
-        with self._lock:
-            # The omission moves to the end, so the first one is always the oldest.
-            self._omissions[omission] = time.monotonic() + OMISSION_TTL_SECONDS
-            self._omissions.move_to_end(omission)
-            if len(self._omissions) > MAX_OMISSIONS:
-                self._omissions.popitem(last=False)
+        return bool(self._omissions) and self._omissions.has(peer, name, _read_first_segment(origin.path))
 
 
 def _read_first_segment(path: str) -> str:
     """Read the path as nginx does to choose a location, so that "/api/../health" has "health"."""
     segment, _, _ = posixpath.normpath(f"/{path}").lstrip("/").partition("/")
-    return segment[:MAX_SEGMENT_LENGTH].lower()
+    return segment[:MAX_SEGMENT_LENGTH]
 
 
 def _is_from_public_page(origin: Origin) -> bool:
