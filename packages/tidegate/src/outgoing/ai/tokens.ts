@@ -83,8 +83,8 @@ export function estimateInput(
 }
 
 /** A part tells that by its type, by its media type in the AI SDK, or by the start of its data URL. */
-function isSound({ type, mediaType, file, file_data }: Json): boolean {
-  const labels = [type, mediaType, file?.file_data, file_data];
+function isSound({ type, mediaType, file, file_data, image_url }: Json): boolean {
+  const labels = [type, mediaType, file?.file_data, file_data, image_url?.url ?? image_url];
   return labels.some((label) => typeof label === "string" && SOUND_LABEL.test(label));
 }
 

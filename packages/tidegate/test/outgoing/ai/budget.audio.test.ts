@@ -13,6 +13,10 @@ for (const [name, body] of Object.entries({
   "a sound in the prompt": SOUND,
   "the URL of a sound": saying({ type: "audio_url", audio_url: { url: "https://a.test/a.wav" } }),
   "a sound as a file": saying({ type: "file", file: { file_data: "data:audio/wav;base64,AAAA" } }),
+  "a sound as an image": saying({
+    type: "image_url",
+    image_url: { url: "data:audio/mp3;base64,AAAA" },
+  }),
   "an earlier spoken answer": { messages: [{ role: "assistant", audio: { id: "audio_1" } }] },
   "a voice for the answer": { audio: { voice: "alloy" } },
   "audio among its modalities": { modalities: ["text", "audio"] },
