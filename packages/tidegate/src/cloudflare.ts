@@ -85,7 +85,7 @@ export function durableObjectStore(options: DurableObjectStoreOptions): Store {
   // A microtask still runs within the same request, so no request has to wait for the work of another.
   const open = (context: StoreContext) =>
     shared.open({ ...context, scheduler: microtaskScheduler });
-  return wrapStore({ ...shared, open }, options);
+  return wrapStore({ ...shared, open }, options, binding);
 }
 
 /** Sends a body to the object with this name, and returns the body of its response. */

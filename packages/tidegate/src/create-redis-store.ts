@@ -78,7 +78,10 @@ function createStore(options: RedisStoreOptions, valid: ValidOptions, useSocket:
     keys: { listKeys },
   });
   // Stores with equal options share their counts in an outage. Two clients are equal only if they have the same server.
-  return wrapStore(shared, { ...valid, client: options.client && identifyServer(options.client) });
+  const server = options.client && identifyServer(options.client);
+  const hidesServer = server === undefined || server === identifyServer({});
+  const client = hidesServer ? (options.client ?? options.send) : undefined;
+  return wrapStore(shared, { ...valid, client: server }, client);
 }
 
 function openStore(options: ValidOptions, commands: RedisCommands): RedisStore {

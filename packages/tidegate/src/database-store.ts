@@ -53,8 +53,10 @@ export function createDatabaseStore(
     messages: describeOutages(name),
     cacheDenials: options.cacheDenials,
   });
+  if (builtIn === undefined) return wrapStore(store, options, database);
+
   // The name tells apart stores of different databases that have the same options, such as only a `client`.
-  return wrapStore(store, builtIn === undefined ? options : { ...options, name });
+  return wrapStore(store, { ...options, name }, (options as { client?: object }).client);
 }
 
 /** Like createDatabaseStore(), for an adapter of this library. */

@@ -1,7 +1,9 @@
 // The options of @fastify/rate-limit 11, each with its replacement, for the plugin and for a route.
 
 import type { FastifyInstance, RouteOptions } from "fastify";
+import { memoize } from "../platform/memoize.ts";
 import { asRecord } from "../platform/untyped.ts";
+import { reportOnce, type Warn } from "../runtime/misuse.ts";
 import {
   changesError,
   listChanges,
@@ -10,6 +12,7 @@ import {
   toCode,
   toWindow,
 } from "./core/options/peer-options.ts";
+import { createConfigReader } from "./fastify-hooks.ts";
 
 export const FASTIFY_RATE_LIMIT: Peer = {
   name: "@fastify/rate-limit",
@@ -61,14 +64,41 @@ export const FASTIFY_RATE_LIMIT: Peer = {
   },
 };
 
+/** The function that has created the plugin. Only under limitRequests() can a route have a `limit`. */
+export type Form = "limitRequests" | "rateLimit";
+
 /** Fastify ignores a `config` that no plugin reads, so a login would lose its strict limit with the peer's removal. */
-export function rejectPeerConfig(
+export function rejectPeerConfig(app: FastifyInstance, route: RouteOptions, form: Form): void {
+  const error = findPeerConfig(app, route, form);
+  if (error !== undefined) throw error;
+}
+
+/** Routes that were added before the plugin had loaded show their `config` only to a request, so they get a warning. */
+export function warnOfEarlierPeerConfigs(app: FastifyInstance, form: Form, warn: Warn): void {
+  if (app.printRoutes() === "(empty tree)") return;
+
+  const configOf = createConfigReader();
+  const inspectOnce = memoize((config: Pick<RouteOptions, "method" | "url">) => {
+    const { method, url } = config;
+    const error = findPeerConfig(app, { config, method, url }, form);
+    if (error !== undefined) reportOnce(warn, "TIDEGATE_ROUTE_BEFORE_PLUGIN", error.message, url);
+    return true;
+  });
+  app.addHook("onRequest", (request, _reply, done) => {
+    const config = configOf(request);
+    if (config !== undefined && "rateLimit" in config) inspectOnce(config);
+    done();
+  });
+}
+
+function findPeerConfig(
   app: FastifyInstance,
-  { config, method, url }: RouteOptions,
-): void {
+  { config, method, url }: Pick<RouteOptions, "method" | "url"> & { readonly config?: unknown },
+  form: Form,
+): Error | undefined {
   const { rateLimit, tidegate } = asRecord(config);
   const isLeftOver = rateLimit !== undefined && rateLimit !== null && tidegate === undefined;
-  if (!isLeftOver || app.hasDecorator("rateLimit")) return;
+  if (!isLeftOver || app.hasDecorator("rateLimit")) return undefined;
 
   const options = asRecord(rateLimit);
   const changes = listChanges(FASTIFY_RATE_LIMIT, options);
@@ -79,11 +109,15 @@ export function rejectPeerConfig(
     .flatMap(([, code]) => (typeof code === "string" ? code : []));
   const others = changes.filter((change) => !isLimit(change));
 
-  const replacement = rateLimit === false ? "false" : `{ ${limit.join(", ")} }`;
+  const ownLimit = `{ ${limit.join(", ")} }`;
+  const advice =
+    form === "rateLimit" && rateLimit !== false
+      ? `Add a policy "strict" with slidingWindow(${ownLimit}). Write config: { tidegate: { policy: "strict" } }`
+      : `Write config: { tidegate: ${rateLimit === false ? "false" : ownLimit} }`;
   const sentence =
     `The route ${method} ${url} has config.rateLimit, which has no effect without ${FASTIFY_RATE_LIMIT.name}. ` +
-    `Write config: { tidegate: ${replacement} }${others.length > 0 ? ", and change its other options:" : ""}`;
-  throw changesError(sentence, others, "config.rateLimit");
+    `${advice}${others.length > 0 ? ", and change its other options:" : ""}`;
+  return changesError(sentence, others, "config.rateLimit");
 }
 
 /** Returns the result of `create`. If that throws, and a route has options of the peer, the error lists them all. */

@@ -30,7 +30,7 @@ export function createRouteLimits(
   plugin: AnyLimit & KeyOption,
   keyReader: (options: KeyOption) => (request: FastifyRequest) => unknown,
 ): (route: Route) => unknown {
-  const limitByName = new Map<string, string>();
+  const variantsByName = new Map<string, Pick<AnyLimit, "limit" | "window">[]>();
   // A route is seen when it is added, and at its first request. Several routes may have the same object.
   const optionsByName = memoize((_: object) => new Map<string, object>());
 
@@ -38,9 +38,12 @@ export function createRouteLimits(
     const { limit = plugin.limit, window = plugin.window, ...others } = own;
 
     // Routes with constraints, such as a version, may differ in nothing but their limit.
-    const described = `${limit} ${window}`;
-    const isNameFree = limitByName.getOrInsert(routeName, described) === described;
-    const name = isNameFree ? routeName : withHash(routeName, described);
+    const variants = variantsByName.getOrInsert(routeName, []);
+    let index = variants.findIndex((other) => other.limit === limit && other.window === window);
+    if (index === -1) index = variants.push({ limit, window }) - 1;
+    // Two functions with the same source may return different numbers.
+    const described = `${typeof limit === "function" ? `function ${index}` : limit} ${window}`;
+    const name = index === 0 ? routeName : withHash(routeName, described);
 
     const options = { ...plugin, limit, window, name };
     return { ...others, ...addLimit(limiter, options, keyReader({ ...plugin, ...others })) };

@@ -24,7 +24,13 @@ import {
 import { denialAnswer } from "./core/response/denial-page.ts";
 import { FASTIFY, withWatchedPromise } from "./fastify-framework.ts";
 import { addAfterRouteHooks, createConfigReader, type Hook } from "./fastify-hooks.ts";
-import { FASTIFY_RATE_LIMIT, rejectPeerConfig, withRouteAdvice } from "./fastify-peer.ts";
+import {
+  FASTIFY_RATE_LIMIT,
+  type Form,
+  rejectPeerConfig,
+  warnOfEarlierPeerConfigs,
+  withRouteAdvice,
+} from "./fastify-peer.ts";
 import { createRouteLimits, type Route } from "./fastify-route-limits.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
@@ -89,12 +95,13 @@ export function rateLimit<Name extends string>(
 ): FastifyPluginCallback {
   return withPeerAdvice(FASTIFY_RATE_LIMIT, misplaced.at(0) ?? options, () => {
     rejectInstance("rateLimit", options);
-    return createPlugin(options, ({ tidegate }) => tidegate);
+    return createPlugin("rateLimit", options, ({ tidegate }) => tidegate);
   });
 }
 
 /** @param overrideOf returns the options of a route that has `config.tidegate`. */
 function createPlugin<Name extends string>(
+  form: Form,
   options: PluginOptions<Name>,
   overrideOf: (route: Route) => unknown,
 ): FastifyPluginCallback {
@@ -112,9 +119,12 @@ function createPlugin<Name extends string>(
     rejectUseAsHook(app);
     if (!app.hasRequestDecorator("rateLimit")) app.decorateRequest("rateLimit", undefined);
 
+    const warn = defaults.onWarning ?? emitWarning;
+    warnOfEarlierPeerConfigs(app, form, warn);
+
     // Create the hook of each route as it is added, so that mistakes in its options show at start.
     app.addHook("onRoute", function (route) {
-      rejectPeerConfig(this, route);
+      rejectPeerConfig(this, route, form);
       const { method, url, config } = route;
       const hook = withRouteAdvice(route, () => hookForRoute({ ...config, method, url }));
       if (hook !== undefined) route.handler = withWatchedPromise(route.handler);
@@ -133,7 +143,7 @@ function createPlugin<Name extends string>(
     if (phase === "onRequest") {
       app.addHook(phase, limitHook);
     } else {
-      addAfterRouteHooks(app, { phase, limitHook, warn: defaults.onWarning ?? emitWarning });
+      addAfterRouteHooks(app, { phase, limitHook, warn });
     }
     ready();
   };
@@ -163,7 +173,7 @@ export function limitRequests(
     return toLongForm(options, [...FASTIFY.extraOptions, "hook"], keyReader(options));
   });
   const overrideOf = createRouteLimits(longForm.limiter, options, keyReader);
-  return withOwnLimiter(createPlugin(longForm, overrideOf), longForm);
+  return withOwnLimiter(createPlugin("limitRequests", longForm, overrideOf), longForm);
 }
 
 // The README of @fastify/rate-limit has `app.register(import(...), options)`. Without a default export, Fastify would

@@ -39,14 +39,26 @@ interface StoreContent extends HandleContent {
 
 let anonymousStores = 0;
 
-/** @param options those of the function that made the store, for identityOf(). Without them, it equals no other. */
-export function wrapStore(protocol: AnyStore, options?: object): Store {
+const clientByStore = new WeakMap<Store, object>();
+
+/**
+ * @param options those of the function that made the store, for identityOf(). Without them, it equals no other.
+ * @param client the application's object or function that reaches the server, if the options do not show which.
+ */
+export function wrapStore(protocol: AnyStore, options?: object, client?: object): Store {
   if (options === undefined) anonymousStores += 1;
   const described = options ?? { serial: anonymousStores };
 
   const identity = () => describeOptions(described);
   const content: StoreContent = { version: PROTOCOL_VERSION, protocol, identity };
-  return { "~store": content };
+  const store = { "~store": content };
+  if (client !== undefined) clientByStore.set(store, client);
+  return store;
+}
+
+/** Returns the `client` of wrapStore(). */
+export function clientOf(store: Store): object | undefined {
+  return clientByStore.get(store);
 }
 
 /** Returns options as JSON, sorted by name. An object or a function among them appears only by its type. */

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import peer from "@fastify/rate-limit";
 import Fastify, { type FastifyInstance, type InjectOptions } from "fastify";
 import { memoryStore } from "tidegate";
-import { limitRequests } from "tidegate/fastify";
+import { limitRequests, rateLimit } from "tidegate/fastify";
 import { test } from "vitest";
 
 const ok = async () => "ok";
@@ -60,6 +60,17 @@ test("two versions of a route may have different limits", async () => {
   assert.equal(await countAllowed(app, "/", { headers: { "accept-version": "4.x" } }), 4);
 });
 
+test("two versions of a route may have functions with the same source", async () => {
+  const app = await createApp();
+  for (const size of [1, 4]) {
+    const config = { tidegate: { limit: () => size } };
+    app.get("/", { constraints: { version: `${size}.0.0` }, config }, ok);
+  }
+
+  assert.equal(await countAllowed(app, "/", { headers: { "accept-version": "4.x" } }), 4);
+  assert.equal(await countAllowed(app, "/", { headers: { "accept-version": "1.x" } }), 1);
+});
+
 test.for([
   [{ tidegate: { limit: -1 } }, /^limit must be/],
   [
@@ -86,4 +97,26 @@ test("config.rateLimit stays valid as long as its own plugin is registered", asy
   app.get("/login", { config: { rateLimit: { max: 1 } } }, ok);
 
   assert.equal(await countAllowed(app, "/login"), 1);
+});
+
+test("config.rateLimit on a route that was added before the plugin had loaded causes one warning", async () => {
+  const warnings: string[] = [];
+  const onWarning = ({ message }: { message: string }) => warnings.push(message);
+  const app = Fastify().register(limitRequests({ limit: 3, window: "1h", onWarning }));
+  app.get("/", ok).get("/login", { config: { rateLimit: { max: 1 } } }, ok);
+
+  for (const url of ["/", "/unknown", "/login"]) await countAllowed(app, url);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0]!, /GET \/login .* Write config: \{ tidegate: \{ limit: 1 \} \}$/);
+});
+
+test("under rateLimit(), the error for config.rateLimit advises a policy", async () => {
+  const { limiter, policy } = limitRequests({ limit: 3, window: "1h" });
+  const app = Fastify();
+  await app.register(rateLimit({ limiter, policy }));
+
+  const config = { rateLimit: { max: 5, timeWindow: 1_000 } };
+  assert.throws(() => app.get("/login", { config }, ok), {
+    message: /slidingWindow\(\{ limit: 5, window: "1s" \}\).* \{ policy: "strict" \} \}$/,
+  });
 });

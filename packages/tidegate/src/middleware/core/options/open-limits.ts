@@ -6,8 +6,10 @@ import type { Limiter } from "../../../limiter.ts";
 import { invalid, show } from "../../../options/problem.ts";
 import { setNewest } from "../../../platform/collections.ts";
 import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
-import { identityOf, type Store, unwrapStore } from "../../../ports/handles.ts";
+import { clientOf, identityOf, type Store, unwrapStore } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
+import { reportOnce, type Warn } from "../../../runtime/misuse.ts";
+import { emitWarning } from "../../../runtime/warnings.ts";
 
 /** A store knows a count by its policy and window, whatever the limit is. */
 export interface OpenLimit {
@@ -15,8 +17,8 @@ export interface OpenLimit {
   readonly store: unknown;
   readonly policy: string;
   readonly windowMs: number;
-  /** The number of requests, or the source code of a function. */
-  readonly size: number | string;
+  /** The number of requests, or the function itself: two with the same source may return different numbers. */
+  readonly size: number | object;
 }
 
 type LimiterRef = Pick<WeakRef<Limiter>, "deref">;
@@ -27,26 +29,44 @@ const MAX_LIMITERS = 1_000;
 const limitsByLimiter = () =>
   sharedByCopies("openLimits", () => new Map<LimiterRef, Map<string, OpenLimit>>());
 
-/** Returns the same value for two stores that have the same counts, such as two calls of redisStore() with one URL. */
+/** Returns the same value for two stores that may have the same counts, such as two of redisStore() with one URL. */
 export function identifyStore(store: Store | undefined): unknown {
   return store && unwrapStore(store).isShared ? identityOf(store) : store;
 }
 
-/** @throws TidegateError INVALID_OPTION if an open limit of another size has the same count. */
-export function rejectSharedCount({ store, policy, windowMs, size }: OpenLimit): void {
-  // A dev server creates a limit again after its size was edited.
-  if (store === undefined || isDevServer()) return;
+const countsByClient = new WeakMap<object, Map<unknown, symbol>>();
+
+/** Like identifyStore(), but only if that is certain: two clients that hide their servers may have different ones. */
+export function identifyCounts(store: Store | undefined): unknown {
+  const identity = identifyStore(store);
+  const client = store && clientOf(store);
+  if (client === undefined) return identity;
+
+  return countsByClient.getOrInsert(client, new Map()).getOrInsert(identity, Symbol());
+}
+
+/** @throws TidegateError INVALID_OPTION if an open limit of another size has the same count. A dev server warns. */
+export function rejectSharedCount(
+  { store, policy, windowMs, size }: OpenLimit,
+  warn: Warn = emitWarning,
+): void {
+  if (store === undefined) return;
 
   for (const limits of limitsByLimiter().values()) {
     const other = limits.get(policy);
     if (other?.store !== store || other.windowMs !== windowMs || other.size === size) continue;
 
     const otherSize = typeof other.size === "number" ? `a limit of ${other.size}` : "another limit";
-    throw invalid({
+    const error = invalid({
       path: ["name"],
       wrong: `${show(policy)} already belongs to ${otherSize} with this store and window, whose count it would share`,
       remedy: 'give each limit its own name, such as name: "login"',
     });
+    if (!isDevServer()) throw error;
+
+    // A dev server creates a limit again after each edit, which looks the same.
+    const message = `Unless your dev server has just reloaded this limit, production will not start: ${error.message}`;
+    reportOnce(warn, "TIDEGATE_SHARED_COUNT", message, policy);
   }
 }
 

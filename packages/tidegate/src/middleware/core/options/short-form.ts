@@ -22,7 +22,13 @@ import { identityOf, type Store, unwrapStore } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../../../runtime/misuse.ts";
 import { lastKey, setStoreOf } from "../visit.ts";
-import { identifyStore, type OpenLimit, registerLimit, rejectSharedCount } from "./open-limits.ts";
+import {
+  identifyCounts,
+  identifyStore,
+  type OpenLimit,
+  registerLimit,
+  rejectSharedCount,
+} from "./open-limits.ts";
 import { COMMON_OPTIONS } from "./settings.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */
@@ -38,7 +44,7 @@ export interface RequestLimit<Request = unknown, Second = unknown> {
   readonly store?: Store | undefined;
   /**
    * The name of the policy, such as "login". Limits with the same store, name and window share their counts, so
-   * they must have the same `limit`.
+   * they must have the same `limit`: an equal number, or the very same function.
    * Default: a name such as "100-per-1m", for the headers.
    */
   readonly name?: string;
@@ -122,7 +128,7 @@ export function toLongForm<Options extends AnyShortForm>(
   const limiter = withoutPolicyPath(() =>
     createLimiter<string>({ singleton, store, maxBytes, telemetry, policies }),
   );
-  setStoreOf(limiter, openLimit.store);
+  setStoreOf(limiter, identifyCounts(store));
   registerLimit(limiter, openLimit);
 
   return { ...rest, ...chooseLimits(options, secondArgument), limiter, policy };
@@ -144,7 +150,7 @@ export function addLimit(
 }
 
 /** @throws TidegateError INVALID_OPTION if the limit is invalid, or would share the count of another. */
-function defineLimit(options: AnyLimit): { definition: PolicyOptions; openLimit: OpenLimit } {
+function defineLimit(options: AnyShortForm): { definition: PolicyOptions; openLimit: OpenLimit } {
   const { limit, window, store, name, coordination, timeout, onStoreFailure } = options;
   const isFunction = typeof limit === "function";
   // With a function, each request brings its own limit, and that of the policy is only a placeholder.
@@ -154,9 +160,9 @@ function defineLimit(options: AnyLimit): { definition: PolicyOptions; openLimit:
     store: identifyStore(store),
     policy: name ?? `${isFunction ? "requests" : limit}-per-${window.replace(/\W/g, "_")}`,
     windowMs: parseDuration("window", window),
-    size: isFunction ? String(limit) : limit,
+    size: limit,
   };
-  rejectSharedCount(openLimit);
+  rejectSharedCount(openLimit, options.onWarning);
   return {
     openLimit,
     definition: { limits, coordination, timeout, onStoreFailure } as PolicyOptions,

@@ -220,6 +220,25 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
       }
     });
 
+    it("compares functions as limits by their identity", async () => {
+      const limitOf = (size: number) => () => size;
+      const first = { limit: limitOf(100), window: "1h", store: memoryStore(), name: "api" };
+      await createApplication(first);
+      await createApplication(first);
+
+      await assert.rejects(createApplication({ ...first, limit: limitOf(5) }), { field: "name" });
+    });
+
+    it("warns of another limit with the same count under NODE_ENV=development", async (t) => {
+      asDevServer(t);
+      const codes: string[] = [];
+      const onWarning = ({ code }: { code: string }) => codes.push(code);
+      const options = { window: "1h", store: memoryStore(), name: "api", onWarning };
+      for (const limit of [100, 100, 5, 5]) await createApplication({ ...options, limit });
+
+      assert.deepEqual(codes, ["TIDEGATE_SHARED_COUNT"]);
+    });
+
     it("counts a request once if it passes two equal limits", async (t) => {
       const options = {
         limit: 2,
