@@ -162,7 +162,7 @@ test("the summary of a change through the admin API says if it does less than it
   assert.match((await override({ key: "a", blocked: true })).summary, /but the policy has shadow/);
   assert.match(await reset("user:*"), /does not support patterns/);
   assert.equal(await reset("usr:7"), "this node found no counts; check the spelling of the key");
-  assert.equal(await reset("a"), "any counts cleared");
+  assert.equal(await reset("a"), "counts cleared");
   await http("POST", "/v1/check", { policy: "api", key: "user:7" });
   assert.equal(await reset("user:7"), "counts cleared");
 

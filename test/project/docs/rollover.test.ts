@@ -1,6 +1,6 @@
 // Runs the code of docs/recipes/rollover.md under several calendars, on a manual clock. A customer gets 100 units in
 // each monthly period, and an hourly job adds the unused ones to the limit of the next period. The job lets the first
-// ten minutes of a period pass, so that the reservations of the period before can be settled.
+// minutes of a period pass, until the period before is final.
 
 import assert from "node:assert/strict";
 import { calendarWindow, type Grant, type Limiter, manualClock } from "tidegate";
@@ -80,9 +80,19 @@ for (const { calendar, starts } of CALENDARS)
 
         // These runs must carry nothing over yet.
         await runJob({ period: 1, minutes: 0 });
-        await runJob({ period: 1, minutes: 3 });
+        await runJob({ period: 1, minutes: 1.9 });
         if (used !== undefined) await limiter.settle(reservation, used);
 
         assert.equal(await runJob({ period: 1, minutes: 60 }), limit);
       });
+
+    test("a settlement after the period is final changes nothing that is carried over", async (t) => {
+      const { limiter, runJob } = await signUpAda(t);
+      await runJob({ period: 1, minutes: -1 });
+      const reservation = await limiter.reserve({ ...ada, cost: RESERVED }, { ttl: "5m" });
+      await runJob({ period: 1, minutes: 3 });
+      await limiter.settle(reservation, 30);
+
+      assert.equal(await runJob({ period: 1, minutes: 60 }), MONTHLY + 20);
+    });
   });

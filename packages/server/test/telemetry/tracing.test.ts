@@ -106,7 +106,11 @@ test("a fault of the service marks the span as an error", async (context) => {
 
 test("there is no span without a valid, sampled trace of an accepted caller", async (context) => {
   const { http, grpc, drainAndReadSpans } = await start(context, {
-    access: { anonymous: { permissions: ["check"] }, callers: {} },
+    access: {
+      anonymous: { permissions: ["check"] },
+      // Without a caller, any token would be ignored.
+      callers: { shop: { tokenHash: `sha256:${"0".repeat(64)}`, permissions: ["check"] } },
+    },
   });
 
   for (const untraced of [

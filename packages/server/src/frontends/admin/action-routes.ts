@@ -57,7 +57,7 @@ function summarizeReset(
     return `this node found no ${counts}${effect}; check the spelling of the key`;
   }
 
-  // The counts are unknown if the key is blocked, or if they are in the memory of an application.
+  // The counts are unknown if the key is unlimited, or if they are in the memory of an application.
   let summary = limits.length === 0 ? `any ${counts} cleared` : `${counts} cleared`;
   if (previous) summary += ", with the previous total";
   if (blocked && isOneLimit) summary += "; the key stays blocked until you unblock it";
