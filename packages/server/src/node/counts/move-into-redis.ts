@@ -15,11 +15,14 @@ import { type CountsOptions, SavedCounts } from "./saved-counts.ts";
 /** The row of the table `meta`. Each backup has it too, so that Redis recognizes a database that moves again. */
 const ROW = "move";
 
+function createMove(id = drawBytes(16).toHex()): Move {
+  return { id, carried: [] };
+}
+
 /** Call it at each start without Redis. It never rejects, because the writer of counts reports a failing disk. */
 export async function prepareMove(database: Database): Promise<void> {
   const saved = await database.readMeta<Move>(ROW).catch(() => undefined);
-  const move: Move = { id: saved?.id ?? drawBytes(16).toHex(), carried: [] };
-  await database.write(setMeta(ROW, move)).catch(() => undefined);
+  await database.write(setMeta(ROW, createMove(saved?.id))).catch(() => undefined);
 }
 
 /** @throws TidegateError STORE_UNAVAILABLE if Redis fails. The next start goes on, and counts nothing twice. */
@@ -72,7 +75,12 @@ async function moveCounts(limiter: Limiter, move: Move, options: CountsOptions):
   });
 
   if (result.skippedPolicies.length === 0) {
-    await database.writeDurably(["DELETE FROM counts"], ["DELETE FROM meta WHERE name = 'times'"]);
+    // Any counts that this database gets from now on are new to Redis.
+    await database.writeDurably(
+      ["DELETE FROM counts"],
+      ["DELETE FROM meta WHERE name = 'times'"],
+      setMeta(ROW, createMove()),
+    );
   } else {
     const carried = [...move.carried, ...result.movedPolicies];
     await database.writeDurably(setMeta(ROW, { ...move, carried }));

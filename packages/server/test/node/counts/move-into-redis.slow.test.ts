@@ -54,6 +54,15 @@ describe.skipIf(withoutRedis)("with Redis", () => {
     assert.equal(await readInRedis(), 30);
   });
 
+  test("the counts of a later run without Redis are added", async (t) => {
+    const { start, readInRedis } = await deploy(t);
+    await readInRedis();
+    const node = await start();
+    await node.check("ada", 5);
+    await node.service.drain();
+    assert.equal(await readInRedis(), 35);
+  });
+
   test("counts that an earlier version has left on the disk stay there", async (t) => {
     const { directory, start, readInRedis } = await deploy(t);
     const database = await new Database().open(join(directory, "port-0"), "");
