@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { ProcessLosses } from "../../src/node/billing/losses.ts";
+import { ProcessLosses } from "../../../src/node/billing/losses.ts";
 
 const DAY_MS = 86_400_000;
 
