@@ -13,6 +13,7 @@ import { createClock, startRecording } from "../../../packages/control/test/hist
 import { loadConfiguration } from "../../../packages/server/src/configuration.ts";
 import { accepted, inDirectory } from "../../../packages/server/test/config/support.ts";
 import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
+import { startDashboard } from "../../../packages/server/test/node/dashboard-support.ts";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
 import { ShiftedDeployment } from "../clients/shifted-deployment.ts";
 import {
@@ -29,6 +30,7 @@ import {
   see,
   setting,
   startNode,
+  submit,
   visit,
 } from "./dashboard-browser.ts";
 
@@ -281,6 +283,43 @@ test("a chart has a gap where a key was not recorded, and no list claims what it
   await page.route("**/history?*", () => {});
   await visit(page, "?last=1h");
   await see(card(page, "Most denied"), "Loading…");
+});
+
+test("the form changes a joined application, and overwrites no other line", SLOW, async (t) => {
+  const { node, startApplication } = await startDashboard(t);
+  const limiter = await startApplication({ policies: { api: API } as never });
+  const page = await openDashboard(t, { adminPort: node.service.addresses.admin.port });
+  const expect = (wanted: number[]) =>
+    eventually(() =>
+      assert.deepEqual(
+        limiter.describe("api", "ada").limits.map(({ limit }) => limit),
+        wanted,
+      ),
+    );
+
+  await edit(page, "ada");
+  await page.getByLabel("Plan").selectOption("pro");
+  await fill(page, HOUR, "Limit", "20");
+  await fill(page, HOUR, "Ends after", "never");
+  await see(outlook(page, MONTH), /^100,000 /);
+  await save(page);
+  await expect([20, 100_000]);
+  await press(page, "Undo");
+  await save(page);
+  await expect([10, 1_000]);
+
+  await node.override({ key: "ada", limits: [hour(20)] });
+  await node.override({ key: "ada", limits: [hour(40)], for: "1h" });
+  await visit(page, "changes");
+  await edit(page, "ada");
+  await fill(page, HOUR, "Ends after", "never");
+  await submit(page);
+  await see(page, "already has a standing change");
+
+  await setting(page, HOUR).getByLabel("Remove this change").last().check();
+  await save(page);
+  await expect([40, 1_000]);
+  assert.equal((await node.explain({ policy: "api", key: "ada" })).layers.length, 1);
 });
 
 test("the forms work under TLS", async (t) => {

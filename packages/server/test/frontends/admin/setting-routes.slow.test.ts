@@ -19,8 +19,9 @@ const limit = (name: string, size: number) => ({
 const times = (factor: number) =>
   ["x", "y", "z"].map((name, index) => limit(name, factor * (index + 1)));
 
-async function startWithRows(context: TestContext) {
+async function startWithRows(context: TestContext, blockedKeys: readonly string[] = []) {
   const overrides = [
+    ...blockedKeys.map((key) => ({ key, blocked: true })),
     { key: "under-pattern:*", limits: [limit("x", 500)] },
     { key: "in-file:*", plan: "pro" },
   ];
@@ -46,7 +47,7 @@ async function startWithRows(context: TestContext) {
   };
 }
 
-/** By setting. "z" is never switched off, so that some limit remains. */
+/** By setting. "z" is never switched off, so that some limit remains unless the key has `only`. */
 const VALUES: Record<string, object[]> = {
   block: [{ blocked: true }],
   plan: [{ plan: "pro" }, { plan: "team" }],
@@ -62,15 +63,14 @@ const anyStep = fc.constantFrom(...Object.keys(VALUES)).chain((setting) =>
     setting: fc.constant(setting),
     /** Undefined removes the change, if there is one. */
     value: fc.constantFrom(...VALUES[setting]!, undefined),
-    until: fc.constantFrom(undefined, "2098-01-01T00:00:00.000Z", "2099-01-01T00:00:00.000Z"),
+    lasts: fc.constantFrom(undefined, "2s", "1h"),
   }),
 );
-const cellOf = (setting: string, until: unknown) =>
-  `${until ? "temporary" : "standing"} ${setting}`;
+const cellOf = (setting: string, end: unknown) => `${end ? "temporary" : "standing"} ${setting}`;
 const anySave = fc.uniqueArray(anyStep, {
   minLength: 1,
   maxLength: 4,
-  selector: ({ setting, until }) => cellOf(setting, until),
+  selector: ({ setting, lasts }) => cellOf(setting, lasts),
 });
 
 /** Returns the key's own changes in words, by their cell. */
@@ -86,67 +86,134 @@ function cellsIn(rows: readonly Setting[]): Map<string, string> {
 const withoutOrigins = (rows: readonly Setting[]) =>
   JSON.parse(JSON.stringify(rows, (name, value) => (name === "origin" ? undefined : value)));
 
+type NodeWithRows = Awaited<ReturnType<typeof startWithRows>>;
+type Save = typeof anySave extends fc.Arbitrary<infer Steps> ? Steps : never;
+
+/** Returns the id of the change, or undefined if there is nothing to save, or the key would be left without a limit. */
+async function saveAndCompare(node: NodeWithRows, key: string, steps: Save) {
+  const before = cellsIn(await node.rowsOf(key));
+  const named = steps.filter(
+    ({ setting, value, lasts }) => value ?? before.has(cellOf(setting, lasts)),
+  );
+  if (named.length === 0) return undefined;
+  const request = {
+    key,
+    set: named.flatMap(({ value, lasts }) => (value ? { ...value, for: lasts } : [])),
+    remove: named.flatMap(({ setting, value, lasts }) =>
+      value ? [] : { setting, temporary: Boolean(lasts) },
+    ),
+  };
+
+  const preview = await node
+    .preview(request)
+    .catch(({ message }) => assert.match(message, /^400 .* at least one limit/));
+  if (!preview) return undefined;
+  const { id, revision } = await node.save(request);
+
+  const saved = await node.rowsOf(key);
+  const after = cellsIn(saved);
+  assert.equal(revision, preview.revision + 1, "one entry");
+  assert.deepEqual(withoutOrigins(saved), withoutOrigins(preview.settings));
+  assertOnlyHasLimits(saved);
+
+  // Besides the named cells, `only` follows its limits, and a standing block ends an unblock.
+  const implied = named.some(({ setting }) => setting.startsWith("limit"))
+    ? ["standing only", "temporary only"]
+    : [];
+  const setsBlock = named.some(
+    ({ setting, value, lasts }) => setting === "block" && value && !lasts,
+  );
+  if (setsBlock && before.get("temporary block")?.startsWith("unblocked"))
+    implied.push("temporary block");
+  for (const { setting, value, lasts } of named) {
+    assert.equal(after.has(cellOf(setting, lasts)), value !== undefined, setting);
+  }
+  for (const cell of [...implied, ...named.map(({ setting, lasts }) => cellOf(setting, lasts))]) {
+    for (const cells of [before, after]) cells.delete(cell);
+  }
+  assert.deepEqual(after, before);
+
+  // The table has the numbers by which the limiter decides. Under `only`, the limiter has them in another order.
+  const inForce = saved.flatMap(({ now: { value } }) => (value?.off ? [] : (value?.limits ?? [])));
+  const sizes = inForce.map((options) => (options as { limit: number }).limit);
+  assert.deepEqual(sizes.toSorted(), (await node.limitsOf(key)).toSorted());
+  return id;
+}
+
+function assertOnlyHasLimits(rows: readonly Setting[]): void {
+  const ranks = rows.flatMap(({ changes }) =>
+    changes.filter(({ limits }) => limits).map(({ until }) => typeof until),
+  );
+  for (const { until } of rows.find(({ setting }) => setting === "only")?.changes ?? []) {
+    assert.ok(ranks.includes(typeof until), "only has a limit of its rank");
+  }
+}
+
+/** Lets the short changes end. Each row must then have the value that the table has announced. */
+async function expireAndCompare(node: NodeWithRows, key: string): Promise<void> {
+  const rows = await node.rowsOf(key);
+  node.timers.advance(2_000);
+  const now = node.timers.timestamp();
+
+  const later = await node.rowsOf(key);
+  for (const row of rows) {
+    const expected = row.until !== undefined && row.until <= now ? row.afterwards : row.now;
+    const actual = later.find(({ setting }) => setting === row.setting)?.now;
+    // The row of `only` is listed only while the key has it.
+    if (actual || row.setting !== "only")
+      assert.equal(actual?.summary, expected?.summary, row.setting);
+  }
+}
+
 test("a save changes only the rows that it names, as its preview says, and Undo restores all", async (context) => {
-  const node = await startWithRows(context);
+  const numRuns = sized(400, 30);
+  // Each run has a key of its own. The further ones are for shrinking.
+  const node = await startWithRows(
+    context,
+    Array.from({ length: numRuns + 500 }, (_, index) => `lifted:${index}`),
+  );
   let keys = 0;
 
-  const anyPrefix = fc.constantFrom("plain", "under-pattern", "in-file");
+  const anyPrefix = fc.constantFrom("plain", "under-pattern", "in-file", "lifted");
   const property = fc.asyncProperty(
     anyPrefix,
+    fc.constantFrom(
+      undefined,
+      { only: true },
+      { only: true, for: "2s" },
+      { only: true, for: "1h" },
+    ),
     fc.array(anySave, { maxLength: 5 }),
-    async (prefix, saves) => {
+    fc.constantFrom("undo", "expiry"),
+    async (prefix, only, saves, ending) => {
       keys += 1;
       const key = `${prefix}:${keys}`;
       const past: { id: string; rows: readonly Setting[] }[] = [];
 
+      if (prefix === "lifted") {
+        const rows = await node.rowsOf(key);
+        const { id } = await node.call("POST", "/policies/api/unblock", { key, for: "2s" });
+        past.push({ id, rows });
+      }
+      if (only !== undefined) {
+        const rows = await node.rowsOf(key);
+        const { id } = await node.override({ key, limits: [limit("x", 9)], ...only });
+        past.push({ id, rows });
+      }
       for (const steps of saves) {
         const rows = await node.rowsOf(key);
-        const before = cellsIn(rows);
-        const named = steps.filter(
-          ({ setting, value, until }) => value ?? before.has(cellOf(setting, until)),
-        );
-        if (named.length === 0) continue;
-        const request = {
-          key,
-          set: named.flatMap(({ value, until }) => (value ? { ...value, until } : [])),
-          remove: named.flatMap(({ setting, value, until }) =>
-            value ? [] : { setting, temporary: Boolean(until) },
-          ),
-        };
-
-        const preview = await node.preview(request);
-        const { id, revision } = await node.save(request);
-        past.push({ id, rows });
-
-        const saved = await node.rowsOf(key);
-        const after = cellsIn(saved);
-        assert.equal(revision, preview.revision + 1, "one entry");
-        assert.deepEqual(withoutOrigins(saved), withoutOrigins(preview.settings));
-        for (const { setting, value, until } of named) {
-          const cell = cellOf(setting, until);
-          assert.equal(after.has(cell), value !== undefined, cell);
-          for (const cells of [before, after]) cells.delete(cell);
-        }
-        assert.deepEqual(after, before);
-
-        // The table has the numbers by which the limiter decides.
-        const inForce = saved.flatMap(({ now: { value } }) =>
-          value?.off ? [] : (value?.limits ?? []),
-        );
-        assert.partialDeepStrictEqual(
-          inForce,
-          (await node.limitsOf(key)).map((size) => ({ limit: size })),
-        );
-        assert.equal((await node.limitsOf(key)).length, inForce.length);
+        const id = await saveAndCompare(node, key, steps);
+        if (id !== undefined) past.push({ id, rows });
       }
 
+      if (ending === "expiry") return expireAndCompare(node, key);
       for (const { id, rows } of past.toReversed()) {
         await node.undo({ id });
         assert.deepEqual(withoutOrigins(await node.rowsOf(key)), withoutOrigins(rows));
       }
     },
   );
-  await fc.assert(property, { numRuns: sized(400, 30) });
+  await fc.assert(property, { numRuns });
 });
 
 test("a row has its value, its source, its end and the value afterwards", async (context) => {
@@ -228,11 +295,11 @@ test("an override of one limit leaves the key's others, standing or temporary", 
 test("`only` moves and ends with the last of its limits", async (context) => {
   const node = await startWithRows(context);
   const x = { limits: [limit("x", 7)] };
-  await node.override({ key: "a", ...x, only: true, for: "1h" });
+  await node.override({ key: "a", ...x, only: true, for: "1m" });
 
   await node.save({ key: "a", set: [x], remove: [{ setting: "limit x", temporary: true }] });
   assert.deepEqual(await node.limitsOf("a"), [7]);
-  node.timers.advance(3_601_000);
+  node.timers.advance(61_000);
   assert.deepEqual(await node.limitsOf("a"), [7]);
 
   const removal = await node.save({ key: "a", remove: [{ setting: "limit x" }] });
