@@ -15,7 +15,7 @@ const settings = { policies: { api: { limits, plans: { pro: limits, team: limits
 const x = { limits: [daily("x", 20)] };
 const y = { limits: [daily("y", 30)] };
 
-test("a change that version 0.3 would misread has a kind that it lacks, and withdraws nothing there", async (context) => {
+test("a change that version 0.3 would misread has a new kind, and withdraws nothing there", async (context) => {
   const node = await startWith(context, {}, settings);
   const saves = [
     ["a", [{ plan: "pro" }], "plan"],

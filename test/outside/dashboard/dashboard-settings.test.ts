@@ -319,7 +319,7 @@ test("the form changes a joined application, and overwrites no other line", SLOW
   await setting(page, HOUR).getByLabel("Remove this change").last().check();
   await save(page);
   await expect([40, 1_000]);
-  assert.equal((await node.explain({ policy: "api", key: "ada" })).layers.length, 1);
+  assert.equal((await node.explain({ policy: "api", key: "ada" })).layers?.length, 1);
 });
 
 test("the forms work under TLS", async (t) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Change } from "tidegate-control";
 import { test } from "vitest";
-import { diffOverride } from "../../../src/frontends/admin/edits/key-diff.ts";
+import { diffOverride } from "../../../../src/frontends/admin/edits/key-diff.ts";
 
 test("an unchanged item leaves the limits that version 0.2 has stored", () => {
   const by = { author: "billing", caller: "billing", reason: "sync", revision: undefined };
