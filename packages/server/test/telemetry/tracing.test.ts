@@ -109,7 +109,7 @@ test("there is no span without a valid, sampled trace of an accepted caller", as
     access: {
       anonymous: { permissions: ["check"] },
       // Without a caller, any token would be ignored.
-      callers: { shop: { tokenHash: `sha256:${"0".repeat(64)}`, permissions: ["check"] } },
+      callers: { shop: { tokenHash: [`sha256:${"0".repeat(64)}`], permissions: ["check"] } },
     },
   });
 
