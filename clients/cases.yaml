@@ -953,7 +953,7 @@ cases:
     - { check: { policy: api, key: "" }, expect: { error: /key/ } }
     - { check: { policy: api, cost: -1 }, expect: { error: /cost/ } }
     - serve: { policy: closed }
-    - get: {}
+    - get: { forwardedFor: 192.0.2.1 }
       expect:
         status: 503
         retry-after: "1"
@@ -964,8 +964,8 @@ cases:
           status: 503
           detail: The rate limiter is temporarily unavailable. Try again in 1 second.
     - serve: { policy: shared }
-    - { get: {}, times: 2, expect: { status: 200 } }
-    - get: {}
+    - { get: { forwardedFor: 192.0.2.1 }, times: 2, expect: { status: 200 } }
+    - get: { forwardedFor: 192.0.2.1 }
       expect:
         status: 429
         retry-after: /^43\d{3}$/
