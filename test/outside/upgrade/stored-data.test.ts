@@ -203,7 +203,7 @@ describe.for(Object.entries(RELEASES))("the data of %s", { tags: "release" }, ([
       await writeGrant(former);
       // A summary is text for people, which may change.
       const changes = (await former.changes()).map(
-        ({ summary, afterSummary, ...fields }) => fields,
+        ({ summary, afterSummary, undoSummary, ...fields }) => fields,
       );
       await former.drain();
 
