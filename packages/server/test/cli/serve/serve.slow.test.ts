@@ -409,7 +409,9 @@ test("without a terminal, a wrong file and a wrong host are JSON, at any log lev
   tags: "release",
 }, async () => {
   const environment = { ...ANY_PORTS, TIDEGATE_HOST: FOREIGN_HOST, TIDEGATE_LOG_LEVEL: "silent" };
-  await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {
+  // With that host, a file without `access` would have a second problem.
+  const file = "policies: { api: 1 }\naccess: { anonymous: { permissions: [check] } }\n";
+  await inDirectory({ "tidegate.yaml": file }, async (directory) => {
     const [wrongFile, wrongHost] = await Promise.all([
       execute(["serve"], { directory, environment }),
       execute(["serve"], { environment }),
