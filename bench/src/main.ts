@@ -17,8 +17,8 @@ import {
   writeTables,
 } from "./pages/write-pages.ts";
 import { describeMachine } from "./report/machine.ts";
-import { sectionToMarkdown } from "./report/markdown.ts";
-import type { Section } from "./report/section.ts";
+import { sectionToMarkdown, verdictsTable } from "./report/markdown.ts";
+import { judge, type Section } from "./report/section.ts";
 import { createFrontendsBenchmark } from "./service/frontends.ts";
 
 const FULL: Effort = { rounds: 7, sliceMs: 300, quick: false };
@@ -102,6 +102,8 @@ async function runOne(benchmark: Benchmark): Promise<Section[]> {
   const sections: Section[] = [];
   for await (const section of await benchmark.run(effort)) {
     console.log(`${sectionToMarkdown(section)}\n`);
+    const verdicts = judge(section);
+    if (verdicts.length > 0) console.log(`${verdictsTable(verdicts)}\n`);
     sections.push(section);
   }
   console.log(`${benchmark.name} took ${Math.round((performance.now() - startedMs) / 1_000)} s.\n`);

@@ -7,7 +7,7 @@ import { BUCKET, FLEXIBLE, PAGE, PING, SLIDING } from "../first-example/settings
 import type { Request } from "../process/answer.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barsOf, count, ratioBar, showCost, showGain } from "../report/figures.ts";
-import { ratio, type Section } from "../report/section.ts";
+import { type Bound, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
@@ -15,17 +15,20 @@ const FILE = new URL("./contender.ts", import.meta.url);
 const KEYS = 250;
 /** A load that all contenders handle with ease. */
 const CALM_PER_SECOND = 5_000;
+const MAX_P99_MS = 2;
 
 interface Load {
   readonly inFlight: number;
   readonly isCluster?: boolean;
+  /** The speed that the sliding window should reach, divided by the peer's. */
+  readonly target?: number;
 }
 
 const LOADS: readonly Load[] = [
-  { inFlight: 1 },
+  { inFlight: 1, target: 0.8 },
   { inFlight: 4 },
-  { inFlight: 16 },
-  { inFlight: 64 },
+  { inFlight: 16, target: 1 },
+  { inFlight: 64, target: 2 },
   { inFlight: 64, isCluster: true },
 ];
 
@@ -71,7 +74,7 @@ function throughputSection(load: Load, results: Record<string, number>[][]): Sec
   const store = load.isCluster ? "a Cluster of three" : "one Redis";
   return {
     title: nameOf(load),
-    how: `Checks a second with ${count(load.inFlight)} in flight, over ${KEYS} keys on ${store}. More is better.`,
+    how: `Checks a second over ${KEYS} keys on ${store}. More is better.`,
     measurements: CONTENDERS.map((contender, index) => {
       const all = (field: string) => results[index]!.map((result) => result[field]!);
       const columns = [
@@ -81,7 +84,15 @@ function throughputSection(load: Load, results: Record<string, number>[][]): Sec
       return { contender, unit: "per second", values: all("perSecond"), columns };
     }),
     comparator: FLEXIBLE,
+    bounds: boundSpeed(load),
   };
+}
+
+function boundSpeed(load: Load): Bound[] {
+  if (load.target === undefined) return [];
+
+  const title = `\`check\` on ${nameOf(load)}: speed ÷ ${FLEXIBLE}`;
+  return [{ title, contender: SLIDING, against: FLEXIBLE, atLeast: load.target }];
 }
 
 function latencySection(results: Record<string, number>[][]): Section {
@@ -101,6 +112,13 @@ function latencySection(results: Record<string, number>[][]): Section {
       ],
     })),
     comparator: FLEXIBLE,
+    bounds: [
+      {
+        title: `\`check\` on Redis: p99 at ${count(CALM_PER_SECOND)} a second`,
+        contender: SLIDING,
+        atMost: MAX_P99_MS,
+      },
+    ],
   };
 }
 

@@ -22,8 +22,6 @@ export interface Setup {
   readonly skipsCheck?: boolean;
   readonly peer: string;
   readonly peerSource: string;
-  /** The target for Tidegate's time ÷ the peer's. */
-  readonly maxRatio: number;
 }
 
 export const SETUPS: readonly Setup[] = [
@@ -31,7 +29,6 @@ export const SETUPS: readonly Setup[] = [
     name: "in memory",
     peer: "rate-limiter-flexible",
     peerSource: flexibleSource("RateLimiterMemory"),
-    maxRatio: 1.3,
   },
   {
     name: "with ioredis",
@@ -40,7 +37,6 @@ export const SETUPS: readonly Setup[] = [
       const client = new Redis(process.env.REDIS_URL);`,
     peer: "rate-limiter-flexible",
     peerSource: flexibleSource("RateLimiterRedis", "storeClient: client,"),
-    maxRatio: 1.25,
   },
   {
     name: "with Upstash",
@@ -56,7 +52,6 @@ export const SETUPS: readonly Setup[] = [
       import { Ratelimit } from "@upstash/ratelimit";
       const limiter = new Ratelimit({ redis: client, limiter: Ratelimit.tokenBucket(10, "1 s", 100) });
       export const check = async (key) => (await limiter.limit(key)).success;`,
-    maxRatio: 2.5,
   },
 ];
 

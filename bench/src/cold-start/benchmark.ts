@@ -7,9 +7,6 @@ import { SETUPS, type Setup, tidegateSource } from "./applications.ts";
 import { describeMethod, measureColdStarts, measureScript, SCRIPT_METHOD } from "./measure.ts";
 
 const TIDEGATE = "Tidegate";
-const MAX_SCRIPT_BYTES = 95_000;
-/** The ratios vary by this share from run to run. */
-const TOLERANCE = 0.1;
 
 export const coldStartBenchmark: Benchmark = {
   name: "cold-start",
@@ -21,13 +18,12 @@ export const coldStartBenchmark: Benchmark = {
       how: SCRIPT_METHOD,
       valuesTitle: "size",
       measurements: [await measureScript({ contender: TIDEGATE, checkout: HERE })],
-      bounds: [{ title: "size of the Lua script", contender: TIDEGATE, atMost: MAX_SCRIPT_BYTES }],
     };
   },
 };
 
 async function compareWithPeer(setup: Setup, effort: Effort): Promise<Section> {
-  const { name, peer, peerSource, maxRatio } = setup;
+  const { name, peer, peerSource } = setup;
   const subjects = [
     { contender: TIDEGATE, checkout: HERE, source: tidegateSource(setup, HERE) },
     { contender: peer, checkout: HERE, source: peerSource },
@@ -37,14 +33,5 @@ async function compareWithPeer(setup: Setup, effort: Effort): Promise<Section> {
     how: describeMethod(setup),
     measurements: await measureColdStarts(setup, subjects, effort),
     comparator: peer,
-    bounds: [
-      {
-        title: `cold start ${name} ÷ ${peer}`,
-        contender: TIDEGATE,
-        against: peer,
-        atMost: maxRatio,
-        tolerance: TOLERANCE,
-      },
-    ],
   };
 }

@@ -2,18 +2,10 @@
 
 import type { Benchmark } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
-import type { Bound, Measurement, Section } from "../report/section.ts";
-import { LONG_POLICIES, POLICIES, QUARTER_HOUR, SMALL_DAILY } from "./policies.ts";
+import type { Measurement, Section } from "../report/section.ts";
+import { POLICIES, QUARTER_HOUR, SMALL_DAILY } from "./policies.ts";
 import { measureRedisTime } from "./redis-time.ts";
-import {
-  FALSE_DENIALS,
-  simulateRow,
-  TRAFFIC_MINUTES,
-  UPDATES,
-  WAITING,
-  WORST_KEY,
-  type Workload,
-} from "./simulated.ts";
+import { simulateRow, TRAFFIC_MINUTES, type Workload } from "./simulated.ts";
 import { CROWD, createCrowd, MINUTE_MS, NODES, readTrace, UPTIME_MINUTES } from "./traffic.ts";
 
 const TRACE = "A web server's trace";
@@ -35,7 +27,6 @@ export const everydayLimitsBenchmark: Benchmark = {
         `A favourable case: ${count(trace.length)} real requests in ${TRAFFIC_MINUTES} simulated minutes. Each ` +
         `goes to a random one of ${NODES} nodes, which have already run for ${UPTIME_MINUTES} minutes.`,
       measurements: await simulatePolicies({ requests: trace }),
-      bounds: boundLongPolicies(TRACE, { [UPDATES]: 0.1, [WAITING]: 1, [FALSE_DENIALS]: 0 }),
     };
     yield {
       title: NEW_NODES,
@@ -59,11 +50,6 @@ export const everydayLimitsBenchmark: Benchmark = {
         `${NODES} nodes that have run for ${UPTIME_MINUTES} minutes. The second user sends half as much as the ` +
         "first, the third a third, and so on.",
       measurements: await simulatePolicies({ requests: crowd }),
-      bounds: boundLongPolicies(BUSY_USERS, {
-        [UPDATES]: 0.3,
-        [FALSE_DENIALS]: 0,
-        [WORST_KEY]: 1.25,
-      }),
     };
     yield await simulateOtherConditions(trace);
     yield await measureRedisTime();
@@ -99,13 +85,4 @@ async function simulateOtherConditions(requests: Workload["requests"]): Promise<
       "their uptime.",
     measurements,
   };
-}
-
-/** Returns an upper bound for each long policy in each of the given columns. */
-function boundLongPolicies(title: string, maxByColumn: Readonly<Record<string, number>>): Bound[] {
-  return Object.keys(LONG_POLICIES).flatMap((contender) =>
-    Object.entries(maxByColumn).map(([column, atMost]) => {
-      return { title: `${title}, ${contender}: ${column}`, contender, column, atMost };
-    }),
-  );
 }

@@ -25,19 +25,14 @@ export const SMALL_DAILY = {
   limits: [slidingWindow({ limit: 60, window: "1m" }), fixedWindow({ limit: 1_000, window: "1d" })],
 };
 
-/** The policies with a promised saving. */
-export const LONG_POLICIES: Policies = {
+export const POLICIES: Policies = {
+  "a bucket of 100": { limits: [BUCKET_OF_100] },
+  "100 a minute": { limits: [slidingWindow({ limit: 100, window: "1m" })] },
   [QUARTER_HOUR.name]: { limits: QUARTER_HOUR.limits },
   "1,000 an hour": { limits: [slidingWindow({ limit: 1_000, window: "1h" })] },
   "a bucket of 100, and 10,000 a day": {
     limits: [BUCKET_OF_100, fixedWindow({ limit: 10_000, window: "1d" })],
   },
-};
-
-export const POLICIES: Policies = {
-  "a bucket of 100": { limits: [BUCKET_OF_100] },
-  "100 a minute": { limits: [slidingWindow({ limit: 100, window: "1m" })] },
-  ...LONG_POLICIES,
   [SMALL_DAILY.name]: { limits: SMALL_DAILY.limits },
   "a bucket of 20": { limits: [BUCKET_OF_20] },
   "a bucket of 20, with `minCredit: 5`": { limits: [BUCKET_OF_20], minCredit: 5 },

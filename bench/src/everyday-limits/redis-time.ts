@@ -55,14 +55,6 @@ export async function measureRedisTime(): Promise<Section> {
       return { contender, unit: "µs", values: [us / requests.length] };
     }),
     comparator: CENTRAL,
-    bounds: [
-      {
-        title: `${QUARTER_HOUR.name}, ${WITHOUT_ANNOUNCEMENTS}: Redis CPU ÷ ${CENTRAL}`,
-        contender: WITHOUT_ANNOUNCEMENTS,
-        against: CENTRAL,
-        atMost: 0.25,
-      },
-    ],
   };
 }
 

@@ -7,10 +7,10 @@ import { MINUTE_MS, NODES, UPTIME_MINUTES } from "./traffic.ts";
 
 export const TRAFFIC_MINUTES = 30;
 
-export const UPDATES = "key updates per request";
-export const WAITING = "checks that wait";
-export const FALSE_DENIALS = "false denials";
-export const WORST_KEY = "worst key ÷ exact";
+const UPDATES = "key updates per request";
+const WAITING = "checks that wait";
+const FALSE_DENIALS = "false denials";
+const WORST_KEY = "worst key ÷ exact";
 
 export interface Workload {
   readonly requests: readonly ReplayedRequest[];

@@ -3,7 +3,7 @@
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barOf, ratioBar, showGain } from "../report/figures.ts";
-import { type Measurement, ratio, type Section } from "../report/section.ts";
+import { type Bound, type Measurement, ratio, type Section } from "../report/section.ts";
 import { mean } from "../report/statistics.ts";
 import { FEW_KEYS, type LoadName, MANY_KEYS, REAL_VISITORS } from "./loads.ts";
 import { planRounds, planTraceRounds } from "./rounds.ts";
@@ -12,27 +12,36 @@ import { BEHIND_PROXY, BUCKET, FLEXIBLE, FRAMEWORKS, PAGE, SLIDING } from "./set
 const CHECK_FILE = new URL("./check.ts", import.meta.url);
 const MIDDLEWARE_FILE = new URL("./middleware.ts", import.meta.url);
 
+const WITHOUT_PROXY = "without a proxy";
 const CHECK_LOADS: readonly LoadName[] = [FEW_KEYS, MANY_KEYS, REAL_VISITORS];
 const MIDDLEWARE_LOADS: readonly LoadName[] = [FEW_KEYS, REAL_VISITORS];
 
+/** The speed that Tidegate should reach under a load, divided by the peer's. */
+type Targets = Partial<Record<LoadName, number>>;
+
+const CHECK_TARGETS: Targets = { [FEW_KEYS]: 0.95, [REAL_VISITORS]: 0.85 };
+
 /** Most applications are behind a proxy, so those come first. */
-const APPLICATIONS = [BEHIND_PROXY, "without a proxy"].flatMap((place) =>
-  Object.entries(FRAMEWORKS).map(([framework, contenders]) => {
-    return { name: `${framework} ${place}`, place, ...contenders };
-  }),
-);
+const APPLICATIONS = [
+  describeApplication("Express", BEHIND_PROXY, { [FEW_KEYS]: 2, [REAL_VISITORS]: 1.35 }),
+  describeApplication("Fastify", BEHIND_PROXY, { [FEW_KEYS]: 2, [REAL_VISITORS]: 1.15 }),
+  describeApplication("Express", WITHOUT_PROXY, { [FEW_KEYS]: 2, [REAL_VISITORS]: 1.35 }),
+  describeApplication("Fastify", WITHOUT_PROXY, { [FEW_KEYS]: 1, [REAL_VISITORS]: 0.9 }),
+];
 
 export const middlewareBenchmark: Benchmark = {
   name: "middleware",
   page: PAGE,
   async *run(effort) {
-    for (const { name, place, ours, other } of APPLICATIONS) {
+    for (const { name, place, ours, other, targets } of APPLICATIONS) {
       for (const load of MIDDLEWARE_LOADS) {
+        const title = `${name}, ${load}`;
         yield {
-          title: `${name}, ${load}`,
+          title,
           how: "",
           measurements: await measure(MIDDLEWARE_FILE, [ours, other], [load, place], effort),
           comparator: other,
+          bounds: boundSpeed(title, { ours, other }, targets[load]),
         };
       }
     }
@@ -50,11 +59,30 @@ export const memoryBenchmark: Benchmark = {
         how: "",
         measurements: await measure(CHECK_FILE, [SLIDING, FLEXIBLE, BUCKET], [load], effort),
         comparator: FLEXIBLE,
+        bounds: boundSpeed(
+          `\`check\` in memory, ${load}`,
+          { ours: SLIDING, other: FLEXIBLE },
+          CHECK_TARGETS[load],
+        ),
       };
     }
   },
   answer: (sections) => [answerChecks(sections)],
 };
+
+function describeApplication(framework: keyof typeof FRAMEWORKS, place: string, targets: Targets) {
+  return { name: `${framework} ${place}`, place, targets, ...FRAMEWORKS[framework] };
+}
+
+function boundSpeed(
+  work: string,
+  { ours, other }: { readonly ours: string; readonly other: string },
+  atLeast: number | undefined,
+): Bound[] {
+  if (atLeast === undefined) return [];
+  // The table has times, so the peer's figure is divided by ours.
+  return [{ title: `${work}: speed ÷ ${other}`, contender: other, against: ours, atLeast }];
+}
 
 async function measure(
   file: URL,

@@ -2,7 +2,7 @@
 
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { ratioBar, showGain } from "../report/figures.ts";
-import { ratio, type Section } from "../report/section.ts";
+import { type Bound, ratio, type Section } from "../report/section.ts";
 import { replayTrace } from "../traffic/real-visitors.ts";
 import { measureServers, type ServerSetup, summarize } from "./measure-servers.ts";
 import { planHybridRounds, planRounds, type RoundPlan } from "./rounds.ts";
@@ -17,6 +17,8 @@ interface Pair {
   readonly ours: string;
   readonly other: string;
   readonly setup: ServerSetup;
+  /** The speed that Tidegate should reach, divided by the peer's, by the number of connections. */
+  readonly targets: Readonly<Record<number, number>>;
 }
 
 const CENTRAL: ServerSetup = {
@@ -34,7 +36,7 @@ const HYBRID: ServerSetup = {
 
 const CENTRAL_PAIRS = pairsOf("on Redis", CENTRAL);
 const HYBRID_PAIRS = [
-  ...pairsOf("under hybrid, Redis on the same machine", HYBRID),
+  ...pairsOf("under hybrid, Redis on the same machine", HYBRID, { 1: 2, 64: 1.6 }),
   ...pairsOf("under hybrid, Redis 1 ms away", { ...HYBRID, isDistant: true }),
 ];
 
@@ -73,9 +75,9 @@ export const hybridServersBenchmark: Benchmark = {
   ],
 };
 
-function pairsOf(situation: string, setup: ServerSetup): Pair[] {
+function pairsOf(situation: string, setup: ServerSetup, targets: Pair["targets"] = {}): Pair[] {
   return Object.entries(FRAMEWORKS).map(([framework, contenders]) => {
-    return { name: `${framework} server ${situation}`, ...contenders, setup };
+    return { name: `${framework} server ${situation}`, ...contenders, setup, targets };
   });
 }
 
@@ -85,6 +87,14 @@ function describeLoad(connections: number): string {
 
 function titleOf({ name }: Pair, connections: number): string {
   return `${name}, ${describeLoad(connections)}`;
+}
+
+function boundSpeed(pair: Pair, connections: number): Bound[] {
+  const atLeast = pair.targets[connections];
+  if (atLeast === undefined) return [];
+
+  const title = `${titleOf(pair, connections)}: speed ÷ ${pair.other}`;
+  return [{ title, contender: pair.ours, against: pair.other, atLeast }];
 }
 
 async function* measurePairs(pairs: readonly Pair[], plan: RoundPlan): AsyncIterable<Section> {
@@ -97,6 +107,7 @@ async function* measurePairs(pairs: readonly Pair[], plan: RoundPlan): AsyncIter
         how: "",
         measurements: names.map((contender) => summarize(slices, contender, connections)),
         comparator: pair.other,
+        bounds: boundSpeed(pair, connections),
       };
     }
   }

@@ -17,7 +17,7 @@ import {
 } from "tidegate-test-support/tidegate-process";
 import type { Benchmark } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
-import type { Bound, Measurement } from "../report/section.ts";
+import type { Measurement } from "../report/section.ts";
 
 const HOOK = new URL("./report-on-signal.ts", import.meta.url);
 const USAGE_FILE = new URL("./usage.ts", import.meta.url);
@@ -98,17 +98,15 @@ export const heapBenchmark: Benchmark = {
         "estimate by a third, because the heap keeps that much room for a reload.",
       valuesTitle: "measured",
       measurements,
-      bounds: measurements.map(boundOf),
     };
   },
 };
 
-function boundOf({ contender }: Measurement): Bound {
-  const atMost = contender in IN_FILE ? MAX_FILE_SHARE : 1;
-  return { title: `${contender}: ${SHARE}`, contender, column: SHARE, atMost };
-}
-
+/** @throws if the item has outgrown the room that its estimate reserves. */
 function toRow(contender: string, { bytes, estimate }: Size): Measurement {
+  const room = contender in IN_FILE ? MAX_FILE_SHARE * estimate : estimate;
+  if (bytes > room) throw new Error(`${contender} takes ${bytes} bytes, but has room for ${room}`);
+
   const columns = [
     { title: "estimate", unit: "bytes", value: estimate },
     { title: SHARE, unit: "ratio", value: bytes / estimate },

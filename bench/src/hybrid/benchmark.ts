@@ -4,6 +4,7 @@ import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { count, show, showCost } from "../report/figures.ts";
 import { figure, type Measurement, type Section } from "../report/section.ts";
 import { percentile } from "../report/statistics.ts";
+import { MAX_COMMANDS } from "./many-users.ts";
 import { type RunResult, runWorkload } from "./run-workload.ts";
 import { CONTENDERS, type ContenderName, WORKLOADS, type Workload } from "./workloads.ts";
 
@@ -23,8 +24,6 @@ const OVER = "units over the limit";
 const COMMANDS = "Redis commands per request";
 const REDIS_TIME = "Redis CPU per request";
 const UPDATES = "key updates per request";
-/** Credit must save nine of ten commands, compared with one for each request. */
-const COMMANDS_AT_MOST = 0.1;
 
 export const hybridBenchmark: Benchmark = {
   name: "hybrid",
@@ -41,10 +40,6 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
     const load = { nodes: NODES, perSecond: PER_SECOND, ...(quick ? QUICK : FULL) };
     results.set(contender, await runWorkload({ contender, workload, ...load }));
   }
-  const promise = (contender: string, column: string, atMost: number) => {
-    const title = `${workload.title}, ${contender}: ${column}`;
-    return { title, contender, column, atMost };
-  };
   const deciders = [...results].map(([name, result]) => `- ${NAMES[name]}: ${decidersOf(result)}.`);
   const lateMs = Math.max(...[...results.values()].map((one) => percentile(one.latenessMs, 0.99)));
   return {
@@ -54,11 +49,11 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
     measurements: [...results].map(([name, result]) => row(NAMES[name], result)),
     bounds: [
       {
-        title: `${workload.title}, hybrid: allowed ÷ ideal`,
+        title: `${workload.title}, hybrid: ${COMMANDS}`,
         contender: NAMES.hybrid,
-        atMost: 1.25,
+        column: COMMANDS,
+        atMost: MAX_COMMANDS,
       },
-      promise(NAMES.hybrid, COMMANDS, COMMANDS_AT_MOST),
     ],
     remarks: [
       `The load generator sent 99 % of the requests at most ${lateMs.toFixed(1)} ms late. The decisions came from ` +

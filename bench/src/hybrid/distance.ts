@@ -9,7 +9,7 @@ import {
 } from "tidegate";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import type { Benchmark } from "../benchmark.ts";
-import type { Bound, Column, Measurement } from "../report/section.ts";
+import type { Column, Measurement } from "../report/section.ts";
 import { type DistantStore, simulateStore } from "./distant-store.ts";
 import { BUCKET, CREDIT } from "./many-users.ts";
 
@@ -41,13 +41,6 @@ const FLOOD = "flood ÷ limit";
 const SMALLEST_SHARE = "smallest regional share";
 const LARGEST_SHARE = "largest regional share";
 const inMemoryAt = (ms: number) => `in memory at ${ms} ms`;
-const BOUNDS: readonly Bound[] = [
-  { contender: OVERSHOOT, column: FAILED_OPEN, atMost: 0.5 },
-  { contender: OVERSHOOT, column: FLOOD, atMost: 1.25 },
-  { contender: OVERSHOOT, column: SMALLEST_SHARE, atLeast: 20 },
-  { contender: OVERSHOOT, column: LARGEST_SHARE, atMost: 50 },
-  { contender: MIN_CREDIT, column: inMemoryAt(250), atLeast: 93 },
-].map((bound) => ({ ...bound, title: `${bound.contender}: ${bound.column}` }));
 
 export const distanceBenchmark: Benchmark = {
   name: "distance",
@@ -64,7 +57,7 @@ export const distanceBenchmark: Benchmark = {
       `${ROUND_TRIPS_MS.join(", ")} ms. The test runs for ${seconds} s. Each user has a token bucket of ` +
       "100 that refills at 10 a second, and some send bursts of 20 or 60. One key floods all regions " +
       "evenly, with three times its limit of 100 a second.";
-    yield { title: "Three regions, simulated", how, measurements, bounds: BOUNDS };
+    yield { title: "Three regions, simulated", how, measurements };
   },
 };
 

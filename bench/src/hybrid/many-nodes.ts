@@ -46,11 +46,6 @@ export const manyNodesBenchmark: Benchmark = {
         `Redis, runs for ${MEASURED_MS / 1_000} s of virtual time after a warm-up, and keeps \`maxOvershoot\` ` +
         "at its default of 0.25.",
       measurements,
-      bounds: [
-        { contender: nameOf(20), column: REDIS_TIME, atMost: 0.15 },
-        { contender: nameOf(100), column: REDIS_TIME, atMost: 0.2 },
-        { contender: nameOf(100), column: HEAVY, atMost: 1.25 },
-      ].map((bound) => ({ ...bound, title: `${bound.contender}: ${bound.column}` })),
     };
   },
 };

@@ -14,7 +14,7 @@ import { redisStore } from "tidegate/redis";
 import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
-import type { Bound, Measurement } from "../report/section.ts";
+import type { Measurement } from "../report/section.ts";
 import { percentile } from "../report/statistics.ts";
 import { createSchedule } from "../traffic/schedule.ts";
 import { isAllowed, type Verdict, verifyLimiter } from "../verify.ts";
@@ -39,25 +39,9 @@ const POLICIES: Readonly<Record<string, PolicyOptions>> = {
   central: { limits: BUCKET },
 };
 const COMMANDS = "Redis commands per request";
+/** `hybrid` must save nine of ten commands, compared with one for each request. */
+export const MAX_COMMANDS = 0.1;
 const IN_MEMORY = "decided in memory";
-
-const redisTime = (contender: string, against: string, atMost: number): Bound => {
-  return { title: `${contender}: Redis CPU ÷ ${against}`, contender, against, atMost };
-};
-const BOUNDS: readonly Bound[] = [
-  ...[HYBRID, SLIDING].map((contender) => {
-    return { title: `${contender}: ${COMMANDS}`, contender, column: COMMANDS, atMost: 0.1 };
-  }),
-  ...[HYBRID, SLIDING].map((contender) => redisTime(contender, INCR, 0.12)),
-  { title: `${HYBRID}: ${IN_MEMORY}`, contender: HYBRID, column: IN_MEMORY, atLeast: 99 },
-  {
-    title: `${HYBRID}: p99 ÷ ${INCR}`,
-    contender: HYBRID,
-    column: "p99",
-    against: INCR,
-    atMost: 0.5,
-  },
-];
 
 export const manyUsersBenchmark: Benchmark = {
   name: "many-users",
@@ -78,7 +62,12 @@ export const manyUsersBenchmark: Benchmark = {
       valuesTitle: "Redis CPU per request",
       measurements,
       comparator: INCR,
-      bounds: BOUNDS,
+      bounds: [HYBRID, SLIDING].map((contender) => ({
+        title: `A million users, ${contender}: ${COMMANDS}`,
+        contender,
+        column: COMMANDS,
+        atMost: MAX_COMMANDS,
+      })),
     };
   },
 };

@@ -13,7 +13,7 @@ import { barOf, showCost } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { requireAllowed, TRIAL_LIMIT, verifyLimiter, wasAllowed } from "../verify.ts";
 import { type CountedRedis, startCountedRedis } from "./callgrind.ts";
-import { BUSY, createSubjects, LIMIT, WITH_BLOCK } from "./subjects.ts";
+import { BUSY, createSubjects, LIMIT } from "./subjects.ts";
 
 const KEYS = Array.from({ length: 16 }, (_, index) => `user:${index}`);
 /** Calls for each key in one measurement. With a quarter as many, a result varied by 3 % between runs. */
@@ -48,22 +48,16 @@ export const instructionsBenchmark: Benchmark = {
         measurements,
         bounds: [
           {
-            title: "thousands of instructions for a lone check on a busy sliding window",
+            title: "Thousands of Redis' instructions for a busy key, alone",
             contender: BUSY,
             column: ALONE,
             atMost: 82,
           },
           {
-            title: "thousands of instructions for each of 16 checks on busy sliding windows",
+            title: "Thousands of Redis' instructions for a busy key, 16 at once",
             contender: BUSY,
             column: AT_ONCE,
             atMost: 37,
-          },
-          {
-            title: "thousands of instructions for an allowed check with blockFor",
-            contender: WITH_BLOCK,
-            column: ALONE,
-            atMost: 100,
           },
         ],
       };

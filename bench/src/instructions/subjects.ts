@@ -34,8 +34,6 @@ export const BUSY = "sliding window, busy key";
 /** Long enough that only a few checks start a span, even under valgrind. */
 const BUSY_WINDOW_MS = 20_000;
 
-export const WITH_BLOCK = "token bucket with blockFor";
-
 export function createSubjects(limit: number): Subject[] {
   const bucket = tokenBucket({ name: "burst", capacity: limit, refill: "10/s" });
   const month = calendarWindow({ name: "month", limit, per: "month" });
@@ -55,7 +53,7 @@ export function createSubjects(limit: number): Subject[] {
     { name: "fixed window", policy: { limits: [day] } },
     { name: "calendar window", policy: { limits: [month] } },
     { name: "bucket and daily quota", policy: { limits: [bucket, day] } },
-    { name: WITH_BLOCK, policy: { limits: [bucket], blockFor: "1m" } },
+    { name: "token bucket with blockFor", policy: { limits: [bucket], blockFor: "1m" } },
     {
       name: "sliding log",
       policy: { limits: [slidingLog({ limit: Math.min(limit, 1_000), window: "1m" })] },

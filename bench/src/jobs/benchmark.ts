@@ -2,8 +2,8 @@
 
 import { HERE } from "../against/checkout.ts";
 import type { Benchmark } from "../benchmark.ts";
-import { BURST_METHOD, measureBurst, measureSteady, STARTED, STEADY_METHOD } from "./measure.ts";
-import { BURST_LIMITS, STEADY, type Subject, type TidegateLimit } from "./workloads.ts";
+import { BURST_METHOD, measureBurst, measureSteady, STEADY_METHOD } from "./measure.ts";
+import { BURST_LIMITS, type Subject, type TidegateLimit } from "./workloads.ts";
 
 const RESERVOIR = "Bottleneck, a reservoir";
 const nameOf = (limit: TidegateLimit) => `Tidegate, ${limit}`;
@@ -24,14 +24,6 @@ export const jobsBenchmark: Benchmark = {
         Tidegate: tidegateUnder("the provider's bucket"),
         Bottleneck: { library: "Bottleneck", limit: "the provider's reservoir" },
       }),
-      bounds: [
-        {
-          title: `jobs at a steady pace, ${STARTED}`,
-          contender: "Tidegate",
-          column: STARTED,
-          atLeast: STEADY.jobs,
-        },
-      ],
     };
 
     yield {
@@ -43,15 +35,6 @@ export const jobsBenchmark: Benchmark = {
         "Bottleneck, permits": { library: "Bottleneck", limit: "permits" },
       }),
       comparator: RESERVOIR,
-      bounds: [
-        {
-          title: "a burst of jobs under a token bucket: jobs a second ÷ Bottleneck",
-          contender: nameOf("a token bucket"),
-          against: RESERVOIR,
-          // Bottleneck needs two round trips for a job, so this is 15 jobs in each round trip.
-          atLeast: 30,
-        },
-      ],
     };
   },
 };

@@ -11,7 +11,7 @@ const FILE = new URL("./contender.ts", import.meta.url);
 /** The round trips decide these figures more than the processor does, so few rounds are enough. */
 const BURST_ROUNDS = 3;
 
-export const STARTED = `started within ${STEADY.timeoutMs / 1_000} s`;
+const STARTED = `started within ${STEADY.timeoutMs / 1_000} s`;
 
 const SETUP = `All jobs come from one process and share their keys. A round trip to Redis takes ${ROUND_TRIP_MS} ms.`;
 

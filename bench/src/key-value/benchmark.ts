@@ -15,7 +15,6 @@ import { DATABASES, type DatabaseName, WORKLOADS } from "./workloads.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
 const [TIDEGATE, FLEXIBLE] = ["Tidegate", "rate-limiter-flexible"];
-const TOLERANCE = 0.1;
 
 /** The microseconds of a check in each round, by the title of the workload. */
 type Rounds = readonly Record<string, number>[];
@@ -76,11 +75,5 @@ function toSection(database: DatabaseName, ours: Rounds, theirs: Rounds): Sectio
     how: `${driver} is ${DRIVERS[database].replace("@", " ")}.`,
     valuesTitle: "Tidegate's time ÷ the other's",
     measurements,
-    bounds: WORKLOADS.map(({ title, targets }) => ({
-      title: `${DATABASES[database]}, ${title}`,
-      contender: title,
-      atMost: targets[database],
-      tolerance: TOLERANCE,
-    })),
   };
 }

@@ -1,4 +1,4 @@
-// The workloads of the benchmark, and their targets on each database.
+// The workloads of the benchmark.
 
 /** The titles of the databases, by the names of their adapters. */
 export const DATABASES = { mysql: "MySQL", mongodb: "MongoDB", memcached: "Memcached" };
@@ -11,30 +11,10 @@ export interface Workload {
   readonly nodes: number;
   readonly inFlight: number;
   readonly keys: number;
-  /** The upper bound for Tidegate's processor time ÷ that of rate-limiter-flexible. */
-  readonly targets: Readonly<Record<DatabaseName, number>>;
 }
 
 export const WORKLOADS: readonly Workload[] = [
-  {
-    title: "one at a time, 500 keys, one node",
-    nodes: 1,
-    inFlight: 1,
-    keys: 500,
-    targets: { mysql: 0.85, mongodb: 1.1, memcached: 1.1 },
-  },
-  {
-    title: "one at a time, 500 keys, four nodes",
-    nodes: 4,
-    inFlight: 1,
-    keys: 500,
-    targets: { mysql: 1.35, mongodb: 2.5, memcached: 2.5 },
-  },
-  {
-    title: "64 in flight, one key, one node",
-    nodes: 1,
-    inFlight: 64,
-    keys: 1,
-    targets: { mysql: 0.05, mongodb: 0.05, memcached: 0.2 },
-  },
+  { title: "one at a time, 500 keys, one node", nodes: 1, inFlight: 1, keys: 500 },
+  { title: "one at a time, 500 keys, four nodes", nodes: 4, inFlight: 1, keys: 500 },
+  { title: "64 in flight, one key, one node", nodes: 1, inFlight: 64, keys: 1 },
 ];

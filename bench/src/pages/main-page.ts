@@ -1,9 +1,10 @@
 // The text of a part of docs/benchmarks.md. Words such as "ahead" follow from the figures.
 
 import type { Answer, Comparison, Run } from "../benchmark.ts";
-import { type Chart, describeChart } from "../report/chart.ts";
+import type { Chart } from "../report/chart.ts";
 import { NOISE, ratioBar, show } from "../report/figures.ts";
 import { anchorOf } from "../report/markdown.ts";
+import type { Verdict } from "../report/section.ts";
 
 /** An answer, and the page in docs/measurements that has its table. */
 export type PlacedAnswer = Answer & { readonly page: string };
@@ -11,13 +12,12 @@ export type PlacedAnswer = Answer & { readonly page: string };
 /**
  * Returns the chart of all comparisons, a summary of it, and the origin of the figures.
  * @param folder the folder of the part's charts, in docs/pictures.
- * @param moreItems further items of the summary.
  */
 export function summarizePart(
   { day, commit, machine, command }: Omit<Run, "sections">,
   comparisons: readonly Comparison[],
+  verdicts: readonly Verdict[],
   folder: string,
-  moreItems: readonly string[],
 ): string {
   const all = groupComparisons(comparisons).flat();
   const line = (word: string, isIn: (ratio: number) => boolean) => {
@@ -29,7 +29,8 @@ export function summarizePart(
       "comparisons.",
     ...line(`level, within ${100 * NOISE} %`, (ratio) => ratio >= 1 - NOISE && ratio <= 1 + NOISE),
     ...line("behind", (ratio) => ratio < 1 - NOISE),
-    ...moreItems,
+    `- It meets ${verdicts.filter(({ isMet }) => isMet).length} of its ${verdicts.length} ` +
+      "**[targets](measurements/promises.md)**.",
   ];
   return [
     picture(ratiosChart(comparisons), `${folder}/ratios`),
@@ -70,6 +71,7 @@ function describe({ work, other, ratio }: Comparison): string {
   return `  - ${work}: ${show(ratio, "ratio")} the result of ${other}`;
 }
 
+/** The text around a chart has its figures, or links to their table. */
 function picture(chart: Chart, name: string): string {
-  return `![${describeChart(chart)}](pictures/${name}.svg)`;
+  return `![Bar chart: ${chart.title}](pictures/${name}.svg)`;
 }

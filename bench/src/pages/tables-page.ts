@@ -1,7 +1,7 @@
 // The text of docs/measurements/tables.md: an introduction, the contents, and the tables in groups.
 
 import type { Benchmark, Run } from "../benchmark.ts";
-import { anchorOf, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
+import { anchorOf, sectionToMarkdown } from "../report/markdown.ts";
 
 const INTRODUCTION = [
   "## How to read a table",
@@ -69,11 +69,7 @@ export function tablesPage(run: Run, origin: string): string {
   for (const { title, benchmarks, text } of GROUPS) {
     const sections = benchmarks.flatMap((name) => run.sections[name] ?? []);
     contents.push(`- **${link(title)}**`, ...sections.map((one) => `  - ${link(one.title)}`));
-    body.push(
-      `## ${title}`,
-      text,
-      ...sections.map((one) => sectionToMarkdown(one, linkToVerdicts)),
-    );
+    body.push(`## ${title}`, text, ...sections.map(sectionToMarkdown));
   }
 
   const blocks = [

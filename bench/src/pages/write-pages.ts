@@ -6,17 +6,17 @@ import { dirname, join } from "node:path";
 import type { Benchmark, Run } from "../benchmark.ts";
 import { EVERYTHING_ELSE, FIRST_EXAMPLE } from "../benchmarks.ts";
 import { drawChart } from "../report/chart.ts";
-import { foldVerdicts, linkToVerdicts, sectionToMarkdown } from "../report/markdown.ts";
+import { sectionToMarkdown, verdictsTable } from "../report/markdown.ts";
 import { replacePart } from "../report/page.ts";
-import type { Section } from "../report/section.ts";
+import { judge, type Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
 import { headline } from "./headline.ts";
 import { formatAnswer, type PlacedAnswer, ratiosChart, summarizePart } from "./main-page.ts";
-import { promisesPage, summarizePromises } from "./promises-page.ts";
 import { requireGroups, tablesPage } from "./tables-page.ts";
 
 const MAIN_PAGE = "docs/benchmarks.md";
-/** Each names the place of a part in the main page, and the folder of its charts. */
+const TARGETS_PAGE = "docs/measurements/promises.md";
+/** Each names the place of a part in those two pages, and the folder of its charts. */
 const FIRST_PART = "first-example";
 const SECOND_PART = "benchmarks";
 
@@ -24,7 +24,9 @@ const SECOND_PART = "benchmarks";
 export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
   requireGroups(benchmarks);
   withPart(root, "README.md", "headline", "");
-  for (const part of [FIRST_PART, SECOND_PART]) withPart(root, MAIN_PAGE, part, "");
+  for (const page of [MAIN_PAGE, TARGETS_PAGE]) {
+    for (const part of [FIRST_PART, SECOND_PART]) withPart(root, page, part, "");
+  }
   for (const { name, page } of benchmarks) {
     if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
   }
@@ -32,8 +34,8 @@ export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): v
 
 /** Writes the first example's part of the main page below `root`, its tables, and the figures of the README. */
 export function writeFirstExample(root: string, run: Run): void {
+  writePart(root, FIRST_PART, run, FIRST_EXAMPLE);
   const answers = collectAnswers(FIRST_EXAMPLE, run);
-  writePart(root, FIRST_PART, run, answers, []);
   write(root, "README.md", withPart(root, "README.md", "headline", headline(answers)));
 
   // The page of these tables names their run once.
@@ -43,19 +45,14 @@ export function writeFirstExample(root: string, run: Run): void {
 }
 
 /** Writes the other part of the main page below `root`, and its tables. */
-export function writeEverythingElse(root: string, wholeRun: Run): void {
-  const entries = EVERYTHING_ELSE.map(({ name }) => [name, wholeRun.sections[name]!] as const);
-  const run = { ...wholeRun, sections: Object.fromEntries(entries) };
-  const sections = Object.values(run.sections).flat();
-  const promises = summarizePromises(sections, "measurements/promises.md");
-  writePart(root, SECOND_PART, run, collectAnswers(EVERYTHING_ELSE, run), [promises]);
+export function writeEverythingElse(root: string, run: Run): void {
+  writePart(root, SECOND_PART, run, EVERYTHING_ELSE);
 
   const origin = "from the same run as the [benchmarks](../benchmarks.md#everything-else)";
-  write(root, "docs/measurements/promises.md", wrapProse(promisesPage(run, origin)));
   write(root, "docs/measurements/tables.md", wrapProse(tablesPage(run, origin)));
   for (const benchmark of EVERYTHING_ELSE.filter(({ page }) => page !== undefined)) {
     const tables = run.sections[benchmark.name]!;
-    writeTables(root, benchmark, `These tables are ${origin}.`, tables, linkToVerdicts);
+    writeTables(root, benchmark, `These tables are ${origin}.`, tables);
   }
 }
 
@@ -65,10 +62,9 @@ export function writeTables(
   { name, page }: Benchmark,
   origin: string,
   sections: readonly Section[],
-  formatVerdicts = foldVerdicts,
 ): void {
   const path = `docs/measurements/${page}`;
-  const tables = sections.map((section) => sectionToMarkdown(section, formatVerdicts));
+  const tables = sections.map(sectionToMarkdown);
   const text = [origin, ...tables].join("\n\n").trimStart();
   write(root, path, withPart(root, path, name, text));
 }
@@ -79,16 +75,14 @@ function collectAnswers(benchmarks: readonly Benchmark[], run: Run): PlacedAnswe
   });
 }
 
-function writePart(
-  root: string,
-  part: string,
-  run: Run,
-  answers: readonly PlacedAnswer[],
-  moreItems: readonly string[],
-): void {
+function writePart(root: string, part: string, run: Run, benchmarks: readonly Benchmark[]): void {
+  const verdicts = benchmarks.flatMap(({ name }) => run.sections[name]!).flatMap(judge);
+  write(root, TARGETS_PAGE, withPart(root, TARGETS_PAGE, part, verdictsTable(verdicts)));
+
+  const answers = collectAnswers(benchmarks, run);
   const comparisons = answers.flatMap((answer) => answer.comparisons ?? []);
   const blocks = [
-    summarizePart(run, comparisons, part, moreItems),
+    summarizePart(run, comparisons, verdicts, part),
     ...answers.map((answer) => formatAnswer(answer, part)),
   ];
   write(root, MAIN_PAGE, withPart(root, MAIN_PAGE, part, blocks.join("\n\n")));

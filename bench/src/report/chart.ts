@@ -40,7 +40,7 @@ function colors({ ground, edge, text, muted, allowed, denied }: typeof LIGHT): s
 }
 
 /** Returns the content of a chart in words, for screen readers. */
-export function describeChart({ title, groups }: Chart): string {
+function describeChart({ title, groups }: Chart): string {
   const bars = groups.flat().map(({ label, text }) => `${label}: ${text}`);
   return `${title}. ${bars.join("; ")}.`;
 }

@@ -1,40 +1,19 @@
 // Writes sections as Markdown, for the terminal and for docs/measurements. No figure is typed by hand.
 
 import { show } from "./figures.ts";
-import { judge, type Measurement, ratio, type Section, type Verdict } from "./section.ts";
+import { type Measurement, ratio, type Section, type Verdict } from "./section.ts";
 import { median } from "./statistics.ts";
 
-/** Writes one section under a heading: its method, its table and its bounds. */
-export function sectionToMarkdown(section: Section, formatVerdicts = verdictsTable): string {
+/** Writes one section under a heading: its method and its table. */
+export function sectionToMarkdown(section: Section): string {
   const blocks = [`### ${section.title}`, section.how];
   if (section.measurements.length > 0) blocks.push(measurementsTable(section));
   blocks.push(...(section.remarks ?? []));
-  const verdicts = judge(section);
-  if (verdicts.length > 0) blocks.push(formatVerdicts(verdicts));
   return blocks.filter((block) => block !== "").join("\n\n");
 }
 
 export function verdictsTable(verdicts: readonly Verdict[]): string {
   return table(["quantity", "target", "measured", "result"], verdicts.map(verdictRow));
-}
-
-/** Sums up verdicts of a whole run, which promises.md lists. */
-export function linkToVerdicts(verdicts: readonly Verdict[]): string {
-  return `[Targets](promises.md) met: ${countMet(verdicts)}.`;
-}
-
-/** Sums up verdicts that no other page lists, and folds their table away. */
-export function foldVerdicts(verdicts: readonly Verdict[]): string {
-  const summary = `<summary>Targets met: ${countMet(verdicts)}</summary>`;
-  return `<details>\n${summary}\n\n${verdictsTable(verdicts)}\n\n</details>`;
-}
-
-/** Returns a text such as "1 of 3, and 1 narrowly missed". */
-export function countMet(verdicts: readonly Verdict[]): string {
-  const met = verdicts.filter(({ result }) => result === "met").length;
-  const narrow = verdicts.filter(({ result }) => result === "narrow miss").length;
-  const total = `${met} of ${verdicts.length}`;
-  return narrow === 0 ? total : `${total}, and ${narrow} narrowly missed`;
 }
 
 /** Returns the anchor of a heading. */
@@ -45,11 +24,11 @@ export function anchorOf(title: string): string {
     .replaceAll(" ", "-");
 }
 
-function verdictRow({ bound, value, unit, result }: Verdict): string[] {
+function verdictRow({ bound, value, unit, isMet }: Verdict): string[] {
   const { title, atLeast, atMost } = bound;
   const sign = atLeast === atMost ? "=" : atLeast === undefined ? "≤" : "≥";
   const limit = show((atLeast ?? atMost)!, unit).replace(/\.0+\b|(\.\d*[1-9])0+\b/, "$1");
-  return [title, `${sign} ${limit}`, show(value, unit), showResult(result === "met")];
+  return [title, `${sign} ${limit}`, show(value, unit), showResult(isMet)];
 }
 
 export function showResult(isMet: boolean): string {

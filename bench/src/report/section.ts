@@ -43,8 +43,6 @@ export interface Bound {
   readonly against?: string;
   readonly atLeast?: number;
   readonly atMost?: number;
-  /** A value that exceeds `atMost` by up to this share is a narrow miss, which may be noise. Default: 0. */
-  readonly tolerance?: number;
 }
 
 /** One table of the report. */
@@ -69,27 +67,19 @@ export interface Verdict {
   readonly bound: Bound;
   readonly value: number;
   readonly unit: Unit;
-  /** "narrow miss" is beyond the bound, but within its tolerance. */
-  readonly result: "met" | "narrow miss" | "missed";
+  readonly isMet: boolean;
 }
 
 /** Compares the bounds of a section with its measurements. */
 export function judge(section: Section): Verdict[] {
   return (section.bounds ?? []).map((bound) => {
-    const { contender, column, against } = bound;
+    const { contender, column, against, atLeast = -Infinity, atMost = Infinity } = bound;
     const { value, unit } =
       against === undefined
         ? figure(section, contender, column)
         : { value: ratio(section, contender, against, column), unit: "ratio" as const };
-    return { bound, value, unit, result: resultOf(value, bound) };
+    return { bound, value, unit, isMet: value >= atLeast && value <= atMost };
   });
-}
-
-function resultOf(value: number, bound: Bound): Verdict["result"] {
-  const { atLeast = -Infinity, atMost = Infinity, tolerance = 0 } = bound;
-  const isTolerable = value >= atLeast && value <= atMost * (1 + tolerance);
-  if (!isTolerable) return "missed";
-  return value <= atMost ? "met" : "narrow miss";
 }
 
 /** Returns a contender's median, or its figure in a column. */

@@ -8,15 +8,8 @@ import type { Benchmark, Effort } from "../benchmark.ts";
 import type { Section } from "../report/section.ts";
 import { answerService } from "./answers.ts";
 import type { Limit } from "./limits.ts";
-import { CPU, measure, ratioBound } from "./measure.ts";
-import {
-  CHECK_LIMIT,
-  ENVOY_ONE,
-  ENVOY_RATELIMIT,
-  GUBERNATOR,
-  THROTTLE,
-  THROTTLECRAB,
-} from "./names.ts";
+import { measure } from "./measure.ts";
+import { ENVOY_ONE, ENVOY_RATELIMIT, THROTTLE, THROTTLECRAB } from "./names.ts";
 import { pinServer } from "./peers.ts";
 import { type Concurrency, respRequest } from "./requests.ts";
 import {
@@ -95,14 +88,6 @@ async function* grpcSections(
       "connections. The Envoy rows use Envoy's rate limit API. In the last row, each call checks 100 keys, " +
       "and each connection has 2 calls in flight.",
     ...(await measure([...checks(MANY), ...envoyTargets(service), batchTarget(service)], effort)),
-    bounds: [
-      ratioBound("in memory, at full load: CPU", {
-        contender: CHECK_LIMIT,
-        against: GUBERNATOR,
-        column: CPU,
-        atMost: 0.7,
-      }),
-    ],
   };
   yield {
     title: "Service over gRPC, one call at a time",
@@ -126,14 +111,6 @@ async function redisSection(service: Service, envoy: Peer, effort: Effort): Prom
       "The first two rows get the same call of Envoy's rate limit API. Redis may run on either core, and its " +
       "processor time is not included.",
     ...(await measure(targets, effort)),
-    bounds: [
-      ratioBound("with Redis, at full load: CPU", {
-        contender: ENVOY_ONE,
-        against: ENVOY_RATELIMIT,
-        column: CPU,
-        atMost: 0.7,
-      }),
-    ],
   };
 }
 

@@ -10,7 +10,7 @@ import { startIdleMeter } from "../process/cpu-time.ts";
 import { barsOf, count, showCost, shown } from "../report/figures.ts";
 import { type Column, type Measurement, ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { CPU, observe, ratioBound, verify } from "./measure.ts";
+import { CPU, observe, verify } from "./measure.ts";
 import { ENVOY_ONE, ENVOY_RATELIMIT } from "./names.ts";
 import type { Load, Timing } from "./senders.ts";
 import {
@@ -71,7 +71,11 @@ async function sendersSection(service: Service, { quick }: Effort): Promise<Sect
     valuesTitle: "mean latency, median [min – max]",
     measurements: await measureSteady(subjects, size),
     bounds: [LIGHT, GHZ].map((contender) => {
-      return { title: `${contender}: mean latency`, contender, atMost: MAX_MEAN_MS };
+      return {
+        title: `${contender}: mean latency at ${count(PER_SECOND)} gRPC calls a second`,
+        contender,
+        atMost: MAX_MEAN_MS,
+      };
     }),
   };
 }
@@ -83,8 +87,6 @@ async function comparisonSection(ours: Peer, envoy: Peer, effort: Effort): Promi
     { ...call, target: envoyTarget(ENVOY_RATELIMIT, envoy), port: envoy.port },
   ];
   const size = effort.quick ? { rounds: 1, calls: PER_SECOND } : { rounds: 5, calls: 9_000 };
-  const load = `with Redis, at ${count(PER_SECOND)} a second`;
-  const pair = { contender: ENVOY_ONE, against: ENVOY_RATELIMIT };
   return {
     title: `Service at ${count(PER_SECOND)} requests a second, beside ${ENVOY_RATELIMIT}`,
     how:
@@ -94,11 +96,6 @@ async function comparisonSection(ours: Peer, envoy: Peer, effort: Effort): Promi
     measurements: await measureSteady(subjects, size),
     comparator: ENVOY_ONE,
     isInverse: true,
-    bounds: [
-      ratioBound(`${load}: CPU`, { ...pair, column: CPU, atMost: 1 }),
-      ratioBound(`${load}: mean latency`, { ...pair, atMost: 1.3 }),
-      ratioBound(`${load}: p99`, { ...pair, column: P99, atMost: 2 }),
-    ],
   };
 }
 

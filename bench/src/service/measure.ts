@@ -2,15 +2,13 @@
 
 import type { Effort } from "../benchmark.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
-import type { Bound, Measurement } from "../report/section.ts";
+import type { Measurement } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { AMPLE, requireAllowAndDeny } from "./limits.ts";
 import type { Target } from "./targets.ts";
 
 export const CPU = "server CPU per request";
 
-/** A ratio to another service varies by about this share from run to run. */
-const TOLERANCE = 0.1;
 /** The rate that the first load assumes. The load generators take a number of requests, and not a duration. */
 const FIRST_PER_SECOND = 2_000;
 /** Enough for each connection of a load to get a request. */
@@ -84,12 +82,4 @@ export async function observe<Result>(
   const sent = requests * checks;
   if (allowed < sent) throw new Error(`${name} allowed only ${allowed} of ${sent} checks`);
   return { result, cpuUs };
-}
-
-/** Returns a bound on the ratio of a figure of Tidegate to that of another service. */
-export function ratioBound(
-  quantity: string,
-  bound: Omit<Bound, "title"> & { readonly against: string },
-): Bound {
-  return { ...bound, title: `${quantity} ÷ ${bound.against}`, tolerance: TOLERANCE };
 }
