@@ -1,6 +1,6 @@
 // Saves the waiting webhooks of a node in Redis. The node may never come back, so any node can take its messages over.
 // A node holds each message on a lease, which it renews while it runs, and ends when it stops or gets 410. After a
-// crash, the lease runs out. The disk has only the messages that Redis could not take at a stop.
+// crash, the lease runs out. The disk has only the messages that Redis has not taken.
 
 import { messageOf } from "tidegate/internal/platform";
 import { connectRedis } from "tidegate/internal/redis";
@@ -10,7 +10,7 @@ import { LEASE_WEBHOOKS } from "../cluster/lua/scripts.ts";
 import type { Database } from "../database/database.ts";
 import type { NodeSettings } from "../node-settings.ts";
 import { toRedisOptions } from "../store/store-settings.ts";
-import { loadSaved, writeSaved } from "./save-in-database.ts";
+import { saveInDatabase } from "./save-in-database.ts";
 import { LAST_SAVE_TIMEOUT_MS, SAVE_EVERY_MS, type Saver, type SaverParts } from "./saver.ts";
 import type { WebhookMessage } from "./webhook-message.ts";
 import { MAX_AGE_MS, MAX_WAITING } from "./webhook-queue.ts";
@@ -31,26 +31,16 @@ export async function saveInRedis(
   parts: SaverParts,
   database?: Database,
 ): Promise<Saver> {
-  const hasSaved = database !== undefined && (await loadSaved(database, parts));
   const leases = holdLeases(settings, parts);
+  const disk = database && (await saveInDatabase(database, parts, leases.listUnsaved));
 
-  /** Resolves to the number of messages that are neither in Redis nor on the disk. */
-  async function saveRest(): Promise<number> {
-    const rest = leases.listUnsaved();
-    if (database === undefined || (rest.length === 0 && !hasSaved)) return rest.length;
-    return writeSaved(database, rest).then(
-      () => 0,
-      () => rest.length,
-    );
-  }
-
-  void leases.save().then(() => (hasSaved ? saveRest() : 0));
+  void leases.save();
   return {
-    // The first call may only join a round in flight.
-    saveSoon: () => parts.timers.afterTick(() => void leases.save().then(leases.save)),
+    saveSoon: () => parts.timers.afterTick(() => void leases.save()),
     async stop() {
       const reason = await leases.release();
-      return { count: await saveRest(), reason };
+      const count = disk ? (await disk.stop()).count : leases.listUnsaved().length;
+      return { count, reason };
     },
   };
 }
@@ -87,7 +77,7 @@ function holdLeases({ store, redis }: NodeSettings, parts: SaverParts) {
 
   const listWaiting = () => queue.listWaiting().map(textOf);
 
-  const save = withoutOverlap(async () => {
+  const runRound = withoutOverlap(async () => {
     const nowMs = timers.now();
     const dueUntilMs = isSending() ? nowMs - RENEW_EVERY_MS : nowMs;
 
@@ -107,7 +97,10 @@ function holdLeases({ store, redis }: NodeSettings, parts: SaverParts) {
       if (waiting.size > 0) report([`the waiting webhooks cannot be saved in Redis: ${reason}`]);
     }
   });
-  const stopTimer = timers.every(SAVE_EVERY_MS, save);
+  const stopTimer = timers.every(SAVE_EVERY_MS, runRound);
+
+  /** Saves all messages so far. The first call may only join a round that began before them. */
+  const save = () => runRound().then(runRound);
 
   return {
     save,
@@ -116,8 +109,7 @@ function holdLeases({ store, redis }: NodeSettings, parts: SaverParts) {
     async release() {
       stopTimer();
       isStopping = true;
-      // The first call may only join a round in flight.
-      await within(LAST_SAVE_TIMEOUT_MS, timers, save().then(save));
+      await within(LAST_SAVE_TIMEOUT_MS, timers, save());
       connection.close?.();
       return reason;
     },

@@ -3,7 +3,7 @@
 import type { Logger, Timers } from "tidegate-control/base";
 import type { WebhookQueue } from "./webhook-queue.ts";
 
-/** Without Redis, a crash loses the messages of this span, unless they were delivered. */
+/** Unless Redis has them, a crash loses the messages of this span, unless they were delivered. */
 export const SAVE_EVERY_MS = 1_000;
 export const LAST_SAVE_TIMEOUT_MS = 1_000;
 

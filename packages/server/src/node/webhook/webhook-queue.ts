@@ -47,8 +47,6 @@ interface Entry {
 export class WebhookQueue {
   /** `failed` counts attempts, and the others count messages. */
   readonly counts = { delivered: 0, failed: 0, dropped: 0 };
-  /** Rises whenever a message is added or removed. */
-  version = 0;
   /** Set once the receiver has answered 410, by which it asks for no more webhooks. */
   isGone = false;
 
@@ -92,7 +90,6 @@ export class WebhookQueue {
     const entry = { message, failures: 0, retryAtMs: undefined };
     this.#entries.set(message.id, entry);
     this.#ready.add(entry);
-    this.version += 1;
     // The caller is a check, which should not pay for the start of a request.
     this.#options.timers.afterTick(() => this.#sendReady());
   }
@@ -203,7 +200,6 @@ export class WebhookQueue {
   #remove(entry: Entry): void {
     this.#entries.delete(entry.message.id);
     this.#ready.delete(entry);
-    this.version += 1;
   }
 
   #drop({ id }: WebhookMessage, reason: string): void {

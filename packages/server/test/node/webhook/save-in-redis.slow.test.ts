@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { type TestContext, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
+import { Database } from "../../../src/node/database/database.ts";
 import { saveInRedis } from "../../../src/node/webhook/save-in-redis.ts";
 import { WebhookQueue } from "../../../src/node/webhook/webhook-queue.ts";
 import { createLogLines, createManualTimers } from "../../service-support.ts";
@@ -18,7 +20,7 @@ async function openRedis(t: TestContext): Promise<RedisServer> {
   return redis;
 }
 
-async function startQueue(t: TestContext, redis: RedisServer, status: number) {
+async function startQueue(t: TestContext, redis: RedisServer, status: number, database?: Database) {
   const receiver = await startReceiver(t);
   receiver.answer = { status };
   const timers = createManualTimers();
@@ -32,7 +34,8 @@ async function startQueue(t: TestContext, redis: RedisServer, status: number) {
     store: redis.url,
     redis: { prefix: "t" },
   });
-  const saver = await saveInRedis(settings, { queue, timers, logger, report: () => undefined });
+  const parts = { queue, timers, logger, report: () => undefined };
+  const saver = await saveInRedis(settings, parts, database);
   let stopped: ReturnType<typeof saver.stop> | undefined;
   const stop = () => (stopped ??= saver.stop());
   t.onTestFinished(() => void stop());
@@ -131,4 +134,32 @@ test("a node restores the webhooks that Redis has lost, and counts those that it
   await redis.stop();
   node.add("msg_2");
   assert.equal((await node.stop()).count, 1);
+});
+
+test("a crash loses no webhook while Redis rejects writes, and the disk is cleared afterwards", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await openRedis(t);
+  const database = await new Database().open(temporaryFolder("webhook"), "");
+  t.onTestFinished(() => database.close());
+  const runUntilOnDisk = ({ timers }: typeof crashed, count: number) =>
+    eventually(async () => {
+      timers.advance(1_000);
+      assert.equal((await database.readMeta<unknown[]>("webhooks"))?.length, count);
+    });
+
+  const crashed = await startQueue(t, redis, 503, database);
+  await redis.client.call("ACL", "SETUSER", "default", "-zadd");
+  crashed.add("msg_1");
+  await runUntilOnDisk(crashed, 1);
+
+  // Its timers stand still from now on.
+  const restarted = await startQueue(t, redis, 503, database);
+  await eventually(() =>
+    assert.equal(restarted.receiver.received[0]?.headers["webhook-id"], "msg_1"),
+  );
+
+  await redis.client.call("ACL", "SETUSER", "default", "+zadd");
+  await runUntilOnDisk(restarted, 0);
+  assert.equal(await redis.client.zcard(KEY), 1);
 });
