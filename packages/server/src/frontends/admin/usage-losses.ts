@@ -33,7 +33,7 @@ export async function listLosses(
   if (keptSinceMs <= fromMs) return inRange;
 
   const to = toIso(keptSinceMs);
-  const detail = `before ${to}, the store may have been empty, or used by a version that kept no periods`;
+  const detail = `before ${to}, the store may have been empty, or used by a version that recorded no losses`;
   return [{ kind: "before", detail, to }, ...inRange];
 }
 

@@ -1,21 +1,29 @@
 // A service that gets a Redis adds the counts and closed periods that it has saved without one, before it is ready.
 // If several servers move, their counts add up.
 //
-// Only a database that prepareMove() has marked moves. Versions before 0.4 ignored their saved counts once they had a
-// Redis, so the counts in any other database may be from long ago.
+// Versions before 0.4 ignored their saved counts once they had a Redis, and left them on the disk. Such counts may be
+// from long ago, so a database of those versions moves only if its last run has saved counts.
 
+import { hash } from "node:crypto";
 import { type Limiter, TidegateError } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
-import { carryCounts, type Move, withLongTimeout } from "tidegate/internal/service";
+import {
+  carryCounts,
+  type Move,
+  type SavedStore,
+  withLongTimeout,
+} from "tidegate/internal/service";
 import { drawBytes, toMs } from "tidegate-control/base";
 import { LOSSES_ROW, type ProcessLosses, readSavedLosses } from "../billing/losses.ts";
-import { type Database, setMeta } from "../database/database.ts";
+import { type Database, type Owner, setMeta } from "../database/database.ts";
+import type { SaveTimes } from "./restart-plan.ts";
 import { type CountsOptions, SavedCounts } from "./saved-counts.ts";
 
 /** The row of the table `meta`. Each backup has it too, so that Redis recognizes a database that moves again. */
 const ROW = "move";
+const ID_BYTES = 16;
 
-function createMove(id = drawBytes(16).toHex()): Move {
+function createMove(id = drawBytes(ID_BYTES).toHex()): Move {
   return { id, carried: [] };
 }
 
@@ -34,33 +42,60 @@ export async function moveIntoRedis(
   const { database, logger } = options;
   const readMeta = <Value>(name: string) => database.readMeta<Value>(name).catch(() => undefined);
   // Each save of counts also records its time in the row "times".
-  const hasCounts = Boolean(await readMeta("times"));
-  const move = await readMeta<Move>(ROW);
+  const times = await readMeta<SaveTimes>("times");
+  const savedMove = await readMeta<Move>(ROW);
+  const move = savedMove ?? (times && (await markIfCurrent(database, times)));
   if (move === undefined) {
     const message =
-      "the saved counts are ignored, because they are from gossip or from a version before 0.4; " +
-      "if Redis lacks those of such a version, start once without it, and they move at the next start";
-    if (hasCounts) logger.warn({ file: database.path }, message);
+      "the saved counts are ignored, because a version before 0.4 has used Redis since; " +
+      "to add them to Redis, start once without it, and they move at the next start";
+    if (times) logger.warn({ file: database.path }, message);
     return;
   }
 
-  // The record needs the time of the last save, which the move deletes.
-  const nowMs = options.clock ? options.clock.now() / 1_000 : toMs(options.timers.timestamp());
   const hasRecord = Boolean(await readMeta(LOSSES_ROW));
-  const record = hasRecord ? await readSavedLosses(database, nowMs) : undefined;
-  if (hasCounts) await moveCounts(limiter, move, options);
-  if (record !== undefined) {
-    const forget = () => database.write(["DELETE FROM meta WHERE name = ?", LOSSES_ROW]);
-    losses.adopt(record, () => void forget().catch(() => undefined));
-  }
-}
+  if (!times && !hasRecord) return;
 
-async function moveCounts(limiter: Limiter, move: Move, options: CountsOptions): Promise<void> {
-  const { database, logger } = options;
   const counts = new SavedCounts(options);
   await counts.load();
   counts.clock.endLoad();
-  if (counts.store.size === 0) {
+
+  // The record needs the time of the last save, which the move deletes.
+  const nowMs = options.clock ? options.clock.now() / 1_000 : toMs(options.timers.timestamp());
+  const record = await readSavedLosses(database, counts, nowMs);
+  if (times) await moveCounts(limiter, counts.store, move, options);
+  // Counts that stay on the disk must not date a Redis that was emptied after their first start with it.
+  if (!hasRecord && savedMove !== undefined) return;
+
+  losses.adopt(record, () => {
+    database.write(["DELETE FROM meta WHERE name = ?", LOSSES_ROW]).catch((error) => {
+      logger.warn(
+        { file: database.path, reason: messageOf(error) },
+        "the record of possible losses stays on the disk, so the next start sends it to Redis again",
+      );
+    });
+  });
+}
+
+/** Marks a database of a version before 0.4, unless a service has started on it since its last save of counts. */
+async function markIfCurrent(database: Database, times: SaveTimes): Promise<Move | undefined> {
+  const { name, startedAt } =
+    (await database.readMeta<Owner>("owner").catch(() => undefined)) ?? {};
+  if (startedAt === undefined || Date.parse(startedAt) > times.savedMs) return undefined;
+
+  // A backup from before the upgrade has no mark, but gets the same id.
+  const move = createMove(hash("sha256", `${name} ${startedAt}`).slice(0, 2 * ID_BYTES));
+  await database.writeDurably(setMeta(ROW, move));
+  return move;
+}
+
+async function moveCounts(
+  limiter: Limiter,
+  store: SavedStore,
+  move: Move,
+  { database, logger }: CountsOptions,
+): Promise<void> {
+  if (store.size === 0) {
     logger.warn(
       { file: database.path },
       "no saved counts can move into Redis; those of gossip never do",
@@ -69,7 +104,7 @@ async function moveCounts(limiter: Limiter, move: Move, options: CountsOptions):
   }
 
   const backup = move.carried.length === 0 ? await database.copy(".backup") : undefined;
-  const result = await carryCounts(counts.store, withLongTimeout(limiter), move).catch((cause) => {
+  const result = await carryCounts(store, withLongTimeout(limiter), move).catch((cause) => {
     const message = `the counts in ${database.path} must move into Redis first, but ${messageOf(cause)}`;
     throw new TidegateError("STORE_UNAVAILABLE", message, { cause });
   });

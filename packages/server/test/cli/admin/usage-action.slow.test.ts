@@ -19,7 +19,7 @@ const HEADER = "key,plan,name,unit,used,limit,granted,periodStart,periodEnd";
 const CLOSED_HEADER = `${HEADER},closedBy,unknown`;
 const JANUARY = "2040-01-01T00:00:00.000Z,2040-02-01T00:00:00.000Z";
 const BEFORE_START =
-  "before 2040-01-20T00:00:00.000Z, the store may have been empty, or used by a version that kept no periods";
+  "before 2040-01-20T00:00:00.000Z, the store may have been empty, or used by a version that recorded no losses";
 
 test("by default, it lists each key that has a count, with or without an override", async (t) => {
   const node = await startInJanuary(t);

@@ -8,12 +8,23 @@ import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext, test } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
-import { Database } from "../../../src/node/database/database.ts";
+import { Database, type Statement, setMeta } from "../../../src/node/database/database.ts";
+import type { UsageReport } from "../../../src/node/reports/usage-resources.ts";
 import { startNode } from "../../frontends/admin/support.ts";
+import { createAdminClient } from "../../service-support.ts";
 
 const yearly = (limit: number) => [{ algorithm: "calendar-window", limit, per: "year" }];
 const api = { limits: yearly(100), plans: { pro: yearly(1_000) } };
 const ports = { http: 0, grpc: 0, admin: 0 };
+
+/** Leaves a database as Tidegate 0.3 has written it. */
+const REMOVE_NEW_ROWS: Statement = ["DELETE FROM meta WHERE name IN ('move', 'losses')"];
+
+async function writeTo(directory: string, ...statements: Statement[]): Promise<void> {
+  const database = await new Database().open(join(directory, "port-0"), "");
+  await database.write(...statements);
+  await database.close();
+}
 
 /** Ada has used 30 units of each of two policies, without Redis. */
 async function deploy(t: TestContext) {
@@ -40,6 +51,27 @@ async function deploy(t: TestContext) {
 }
 
 describe.skipIf(withoutRedis)("with Redis", () => {
+  test.for(["stays standalone", "moves"])(
+    "after 0.3, the export of a service that %s names no loss",
+    async (step, t) => {
+      const { redis, directory, start } = await deploy(t);
+      await writeTo(directory, REMOVE_NEW_ROWS);
+      const { service } = await start(step === "moves" ? { store: redis.url } : {});
+      if (step === "moves") {
+        await eventually(async () =>
+          assert.ok(await redis.client.exists("tidegate:{admin}:kept-since")),
+        );
+      }
+
+      const admin = createAdminClient(service.addresses.admin.port);
+      const { json } = await admin("POST", "/admin/v1/policies/api/usage", {
+        keys: [],
+        previous: true,
+      });
+      assert.deepEqual((json as UsageReport).losses, []);
+    },
+  );
+
   test("a database that is restored and moves again counts once", async (t) => {
     const { directory, start, readInRedis } = await deploy(t);
     const backup = temporaryFolder("backup");
@@ -63,12 +95,23 @@ describe.skipIf(withoutRedis)("with Redis", () => {
     assert.equal(await readInRedis(), 35);
   });
 
-  test("counts that an earlier version has left on the disk stay there", async (t) => {
+  test("a service that upgrades from 0.3 and moves in one step keeps its counts, once", async (t) => {
+    const { directory, readInRedis } = await deploy(t);
+    await writeTo(directory, REMOVE_NEW_ROWS);
+    const backup = temporaryFolder("backup");
+    cpSync(directory, backup, { recursive: true });
+    assert.equal(await readInRedis(), 30);
+
+    rmSync(directory, { recursive: true });
+    cpSync(backup, directory, { recursive: true });
+    assert.equal(await readInRedis(), 30);
+  });
+
+  test("counts that an earlier version has ignored stay on the disk", async (t) => {
     const { directory, start, readInRedis } = await deploy(t);
-    const database = await new Database().open(join(directory, "port-0"), "");
-    await database.write(["DELETE FROM meta WHERE name = 'move'"]);
-    await database.close();
-    assert.equal(await readInRedis(), 0);
+    const laterStart = { startedAt: new Date(Date.now() + 1).toISOString() };
+    await writeTo(directory, REMOVE_NEW_ROWS, setMeta("owner", laterStart));
+    assert.deepEqual([await readInRedis(), await readInRedis()], [0, 0]);
 
     await (await start()).service.drain();
     assert.equal(await readInRedis(), 30);
