@@ -361,6 +361,24 @@ export function closedPeriodsContract(world: World): void {
   );
 
   test.for([
+    [["small"], "02-01 03-01 4 small"],
+    [["pro", "small"], "02-01 03-01 5 pro"],
+    [[], "02-01 03-01 3 pro"],
+  ] as const)(
+    "January's units are February's first use, before checks under %j",
+    async ([plans, february]) => {
+      const { limiter, use } = await open();
+      await use(10, "pro");
+      await goTo("02-02");
+      await owe(limiter, 4, "01-31", "pro");
+      await owe(limiter, -1, "01-30", "pro");
+      for (const plan of plans) await use(1, plan);
+      await goTo("03-02");
+      assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 10 pro", february]);
+    },
+  );
+
+  test.for([
     ["yearly", 1_000, ["01-01 01-10 11 small change"]],
     ["yearly", DAY_MS, ["01-01 01-10 10 small change"]],
     ["late", 1_000, ["01-01 01-10 11 small move", "01-10 01-20 507 late"]],

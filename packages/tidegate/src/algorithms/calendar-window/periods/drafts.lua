@@ -17,6 +17,12 @@ function Drafts.find(record, window)
   return nil, nil
 end
 
+-- Returns the units of final periods that only the draft of a window bills.
+function Drafts.findLateUnits(record, window)
+  local draft = Drafts.find(record, window)
+  return draft and math.max(draft.used, 0) or 0
+end
+
 -- Returns the draft of a window, to change it.
 function Drafts.open(record, window)
   local draft = Drafts.find(record, window)

@@ -1,5 +1,5 @@
 // A *draft* has the facts of a current period that its count and the key's last check lack: larger terms that it has
-// had, and refunds for periods that are final. Most periods need none. Lua twin: drafts.lua.
+// had, and units and refunds for periods that are final. Most periods need none. Lua twin: drafts.lua.
 //
 // It is in the record under the id of its limit, and with an end in the future, so that no reader shows it yet.
 
@@ -27,6 +27,11 @@ export function findDraft(
   return record.closed.find(
     ({ name, rule, end }) => name === id && rule === limit.rule && end === calendarEndOf(state),
   );
+}
+
+/** Returns the units of final periods that only the draft of a window bills. */
+export function findLateUnits(record: PeriodRecord, window: Window): number {
+  return Math.max(findDraft(record, window)?.used ?? 0, 0);
 }
 
 /** Returns the draft of a window, to change it. */

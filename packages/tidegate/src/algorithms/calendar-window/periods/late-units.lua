@@ -73,15 +73,19 @@ local function place(record, window, late, used)
   elseif units <= 0 then
     -- The refund lowers the current bill, but not the count, or a key could save up one quota for the next.
     local final = findPeriod(record, window, late.at)
-    local credit = math.min(-units, used + (final and final.used or 0))
+    local credit = math.min(-units, used + Drafts.findLateUnits(record, window) + (final and final.used or 0))
     if credit > 0 then
       local draft = Drafts.open(record, window)
       draft.used = draft.used - credit
     end
-  elseif at >= CalendarWindow.startOf(window.state) then
+  elseif at < CalendarWindow.startOf(window.state) then
+    addEndedPeriod(record, window, late)
+  elseif used > 0 then
     return units
   else
-    addEndedPeriod(record, window, late)
+    -- If these units put February in use, it would keep January's plan after a downgrade.
+    local draft = Drafts.open(record, window)
+    draft.used = draft.used + units
   end
   return 0
 end

@@ -15,7 +15,7 @@ import { mapLimits, type State } from "../../state/state.ts";
 import { startOfCount } from "../../window-count.ts";
 import { WINDOW_START } from "../calendar.ts";
 import { calendarEndOf, ownUnitsOf } from "../window-state.ts";
-import { openDraft } from "./drafts.ts";
+import { findLateUnits, openDraft } from "./drafts.ts";
 import {
   addPeriod,
   lastEndOf,
@@ -137,13 +137,20 @@ function place(record: PeriodRecord, window: Window, late: LateUnits, used: numb
   const at = Math.max(late.at, window.state.now - FINAL_AFTER_US);
   const period = findPeriod(record, window, at);
   if (units > 0) {
-    if (period === undefined && at >= startOfCount(window.state)) return units;
-    addToEndedPeriod(record, window, { units, at });
+    if (period !== undefined || at < startOfCount(window.state)) {
+      addToEndedPeriod(record, window, { units, at });
+    } else if (used > 0) {
+      return units;
+    } else {
+      // If these units put February in use, it would keep January's plan after a downgrade.
+      openDraft(record, window).used += units;
+    }
   } else if (period !== undefined) {
     period.used -= Math.min(-units, Math.max(period.used, 0));
   } else {
     // The refund lowers the current bill, but not the count, or a key could save up one quota for the next.
-    const credit = Math.min(-units, used + (findPeriod(record, window, late.at)?.used ?? 0));
+    const final = findPeriod(record, window, late.at)?.used ?? 0;
+    const credit = Math.min(-units, used + findLateUnits(record, window) + final);
     if (credit > 0) openDraft(record, window).used -= credit;
   }
   return 0;
