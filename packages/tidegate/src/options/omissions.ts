@@ -6,6 +6,9 @@ const TTL_MS = 3_600_000;
 const MAX_OMISSIONS = 3_000;
 const SWEEP_INTERVAL_MS = 60_000;
 
+/** Stands for any segment, because none has a slash. Each omission is recorded for it too. */
+export const ANYWHERE = "/";
+
 export class Omissions {
   readonly #nowMs: () => number;
   /** By peer, header and segment. */
@@ -35,9 +38,11 @@ export class Omissions {
   record(peer: string, header: string, segment: string): void {
     const nowMs = this.#nowMs();
     this.#sweep(nowMs);
-    const omission = `${peer} ${header} ${segment}`;
-    const hasRoom = this.#expiresAtMs.size < MAX_OMISSIONS || this.#expiresAtMs.has(omission);
-    if (hasRoom) this.#expiresAtMs.set(omission, nowMs + TTL_MS);
+    for (const place of [ANYWHERE, segment]) {
+      const omission = `${peer} ${header} ${place}`;
+      const hasRoom = this.#expiresAtMs.size < MAX_OMISSIONS || this.#expiresAtMs.has(omission);
+      if (hasRoom) this.#expiresAtMs.set(omission, nowMs + TTL_MS);
+    }
   }
 
   #sweep(nowMs: number): void {
