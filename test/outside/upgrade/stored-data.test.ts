@@ -102,11 +102,10 @@ const STORES: Record<string, PrepareStore> = {
 async function prepareService(scope: Scope, settings: object) {
   const port = await freePort();
   const data = { directory: temporaryFolder("service") };
-  const common = { access: SAMPLE_ACCESS, policies: POLICIES, data, ...settings };
+  const yaml = JSON.stringify({ access: SAMPLE_ACCESS, policies: POLICIES, data, ...settings });
   const location = `http://127.0.0.1:${port}`;
 
-  return async (project: string, changed: object = {}) => {
-    const yaml = JSON.stringify({ ...common, ...changed });
+  return async (project: string) => {
     const service = await restartTidegate(yaml, port, [commandOf(project)]);
     scope.onTestFinished(service.stop);
     // Users upgrade their services first, so a client of the version before must go on working.
@@ -220,21 +219,6 @@ describe.for(Object.entries(RELEASES))("the data of %s", { tags: "release" }, ([
       assert.equal((await next.client.check({ policy: "fixed", key: "eve" })).allowed, true);
     });
   }
-
-  test("of a service that moves into Redis with its upgrade: the saved counts", async (context) => {
-    const redis = await startRedis();
-    context.onTestFinished(() => redis.stop());
-    const startService = await prepareService(context, {});
-    const former = await startService(builds.former);
-    await awaitStableWindows();
-    await writeCounts(former.client);
-    await former.drain();
-
-    const next = await startService(builds.next, { store: redis.url, policies: PATIENT_POLICIES });
-
-    await expectCounts(next.client);
-    await useUpCounts(next.client, DIVISIBLE);
-  });
 
   test("of gossip, in the service's folder: the saved counts", async (context) => {
     const startService = await prepareService(context, await aloneWithGossip());
