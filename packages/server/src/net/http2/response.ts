@@ -7,7 +7,9 @@ import { PIECE_BYTES } from "../connection.ts";
 import { prefixed } from "./message-prefix.ts";
 import { type CallStatus, encodeTrailers, OK_TRAILERS } from "./status.ts";
 
-const HEADERS = { ":status": 200, "content-type": "application/grpc" };
+const HEADERS = { ":status": "200", "content-type": "application/grpc" };
+/** Node would copy the object for each call, but it uses a list of names and values as it is. */
+const RAW_HEADERS = Object.entries(HEADERS).flat();
 /** A call that fails for its encoding must name the supported ones. */
 const TRAILERS_ONLY_HEADERS = { ...HEADERS, "grpc-accept-encoding": "identity,gzip" };
 const WITH_TRAILERS = { waitForTrailers: true, sendDate: false };
@@ -45,7 +47,7 @@ export class GrpcResponse {
   send(message: Buffer, onSent: () => void): void {
     if (!this.isOpen) return;
 
-    if (!this.#stream.headersSent) this.#stream.respond(HEADERS, WITH_TRAILERS);
+    if (!this.#stream.headersSent) this.#stream.respond(RAW_HEADERS, WITH_TRAILERS);
     this.#unsentMessages += 1;
     this.#stream.write(prefixed(message), () => {
       this.#unsentMessages -= 1;
@@ -73,7 +75,7 @@ export class GrpcResponse {
   reply(message: Buffer): void {
     if (!this.isOpen) return;
 
-    this.#stream.respond(HEADERS, WITH_TRAILERS);
+    this.#stream.respond(RAW_HEADERS, WITH_TRAILERS);
     this.#endBody(OK_TRAILERS, prefixed(message));
   }
 
