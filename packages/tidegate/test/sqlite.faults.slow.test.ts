@@ -11,7 +11,7 @@ import { DatabaseSync } from "node:sqlite";
 import { createLimiter, fixedWindow, manualClock, slidingLog } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient-policies";
+import { patient, patiently } from "tidegate-test-support/patient-policies";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { extendTimeouts } from "tidegate-test-support/timeouts";
 import { beforeAll, type TestContext, test, vi } from "vitest";
@@ -203,7 +203,11 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   const file = newDatabasePath();
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = openStore(context, dirname(file), clock);
-  const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
+  // The store hands a queued call back after its timeout, and there is no limiter here to queue it again.
+  const brief = createPolicy(
+    "brief",
+    patiently({ limits: [slidingLog({ limit: 5, window: "1s" })] }),
+  );
   const lasting = createPolicy("api", { limits });
   const flood = (from: number, length: number) =>
     Promise.all(
