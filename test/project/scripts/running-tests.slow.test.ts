@@ -101,8 +101,8 @@ test("a passing run prints no warning, and does not count the tests of a longer 
   const { args } = createProject({
     "a.test.mjs": `
       test("warns", () => new Promise((resolve) => setImmediate(resolve, process.emitWarning("expected"))));
-      test("is slow", () => expect.unreachable());
-      test("is slow, and needs Redis", { skip: false }, () => expect.unreachable());`,
+      test("is slow", { tags: "release" }, () => expect.unreachable());
+      test("is slow, and needs Redis", { tags: "release", skip: false }, () => expect.unreachable());`,
   });
 
   const run = startNpmTest(context, args);
