@@ -6,7 +6,9 @@ package tidegate
 //	{"answers": [{"result": {"allowed": true, ...}}, {"problem": {"status": 404, ...}}]}
 
 import (
+	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -21,9 +23,13 @@ import (
 const (
 	notFromTidegate = "the response is not from Tidegate"
 	maxReplyBytes   = 64 << 20
+	// A Content-Length may be wrong, so a larger body gets its memory only as it arrives.
+	maxPreallocatedBytes = 1 << 20
 )
 
 var errUnauthorized = errors.New("HTTP 401")
+
+var singlePass = jsonv2.JoinOptions(json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
 
 // With these problems, the service has rejected a batch before it took any units.
 var rejections = []string{"urn:problem-type:tidegate:overloaded", "urn:problem-type:tidegate:stopping"}
@@ -84,8 +90,11 @@ func readReply(response *http.Response, callCount int) (reply, error) {
 	// The status takes precedence over a broken body, but the body may explain the status. So read first, and judge
 	// afterwards. A body without a detail leaves this default in place.
 	received := reply{Detail: notFromTidegate}
-	content, readErr := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
-	parseErr := json.Unmarshal(content, &received)
+	if callCount > 0 {
+		received.Answers = make([]answer, 0, callCount)
+	}
+	content, readErr := readBody(response)
+	parseErr := unmarshal(content, &received)
 	isComplete := parseErr == nil && received.Answers != nil && len(received.Answers) == callCount
 
 	switch {
@@ -101,6 +110,14 @@ func readReply(response *http.Response, callCount int) (reply, error) {
 	return received, nil
 }
 
+// readBody reads at most maxReplyBytes. Unlike [io.ReadAll], it allocates once if the length is known.
+func readBody(response *http.Response) ([]byte, error) {
+	var body bytes.Buffer
+	body.Grow(int(min(max(response.ContentLength, 0), maxPreallocatedBytes)) + bytes.MinRead)
+	_, err := body.ReadFrom(io.LimitReader(response.Body, maxReplyBytes))
+	return body.Bytes(), err
+}
+
 // read returns the answer to the call with this index, and unmarshals its result into the value that result points to.
 func (r reply) read(index int, result any) (answer, error) {
 	a := r.Answers[index]
@@ -112,8 +129,11 @@ func (r reply) read(index int, result any) (answer, error) {
 		}
 		return a, a.Problem
 	}
-	if a.Result != nil && json.Unmarshal(a.Result, result) != nil {
+	if a.Result != nil && unmarshal(a.Result, result) != nil {
 		return a, fmt.Errorf("%w: %s", ErrUnavailable, notFromTidegate)
 	}
 	return a, nil
 }
+
+// unmarshal is like [json.Unmarshal], but reads the data once. That function first validates it in a separate pass.
+func unmarshal(data []byte, value any) error { return jsonv2.Unmarshal(data, value, singlePass) }

@@ -44,10 +44,10 @@ func encodeBatch(calls [][]byte, timeout time.Duration, known *catalog) []byte {
 }
 
 // encodeCall returns one item of the list of calls.
-func encodeCall(m method, body any) ([]byte, error) {
-	encoded, err := json.Marshal(struct {
+func encodeCall[Body any](m method, body Body) ([]byte, error) {
+	encoded, err := json.Marshal(&struct {
 		Method method `json:"method"`
-		Body   any    `json:"body"`
+		Body   Body   `json:"body"`
 	}{Method: m, Body: body})
 	if err != nil {
 		return nil, invalidf("limits must have plain values: %v", err)
