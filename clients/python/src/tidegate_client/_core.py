@@ -20,7 +20,7 @@ from ._fallback.local_hold import LocalHold
 from ._log import ThrottledLog
 from ._parsing import parse_decision
 from ._requests import Json, Used, cost_of, format_duration, validate_cost, without_none
-from ._reservations.hold_slot import HoldSlot, slot_of, with_hold
+from ._reservations.hold_slot import HoldSlot, slot_of
 from ._reservations.keeper import Keeper
 from ._reservations.service_hold import ServiceHold
 from ._results import Decision, Settlement
@@ -79,10 +79,11 @@ class Core:
 
     def _read_answer(self, body: Json, url: str, answer: Json) -> Decision:
         """Return the decision in an endpoint's answer. If it holds units or permits, keep them from expiring."""
-        decision = parse_decision(answer)
+        slot = HoldSlot() if answer["result"].get("ttlMs") else None
+        decision = parse_decision(answer, handle=slot)
         self._fallback.observe(self.remote.catalog, body, answer, decision)
-        if answer["result"].get("ttlMs"):
-            return with_hold(decision, self._keeper.keep(url, answer["result"]))
+        if slot:
+            slot.put(self._keeper.keep(url, answer["result"]))
         return decision
 
     def _fall_back(self, method: str, body: Json, error: UnavailableError) -> Decision:
@@ -163,7 +164,7 @@ class Core:
     def reopen(self, slot: HoldSlot, hold: ServiceHold) -> None:
         """Undo begin_settlement() after a mistake, so that the end of the with block can still release the permits."""
         self._keeper.reopen(hold)
-        slot.put_back(hold)
+        slot.put(hold)
 
     def settle_later(self, reservation: Decision, used: Used = None) -> None:
         """Like settle(), but leave the call to a background thread."""

@@ -5,8 +5,9 @@ annotated as a datetime is parsed from ISO 8601. Unknown fields are ignored, sin
 """
 
 import re
+from collections.abc import Callable
+from dataclasses import fields
 from datetime import datetime
-from functools import lru_cache
 from typing import Any
 
 from ._requests import Json
@@ -14,8 +15,11 @@ from ._results import ClosedPeriod, Crossing, Decision, LimitStatus, LimitUsage,
 
 DATETIME_TYPES = datetime, datetime | None
 
+Reader = tuple[str, Callable[[Any], object] | None]
+"""The name of a dataclass's field, and the function that converts its value, if it needs one."""
 
-def parse_decision(answer: Json) -> Decision:
+
+def parse_decision(answer: Json, handle: object = None) -> Decision:
     """Parse the answer to a call: its `result`, and the `headers` and the `denial` for an HTTP response."""
     result = answer["result"]
     return _parse(
@@ -26,6 +30,7 @@ def parse_decision(answer: Json) -> Decision:
         crossed=parse_crossings(result),
         parts=[parse_decision({"result": part}) if part else None for part in result.get("parts", ())],
         limits=[_parse(LimitStatus, status) for status in result.get("limits", ())],
+        _handle=handle,
     )
 
 
@@ -48,19 +53,23 @@ def _parse[Result: (ClosedPeriod, Decision, Crossing, LimitStatus, LimitUsage, U
     cls: type[Result], source: Json, **values: Any
 ) -> Result:
     """Build a dataclass from `values`, and take its other fields from `source`."""
+    readers = READERS[cls]
+    parsed: Json = {}
     for json_name, value in source.items():
-        field = cls.__dataclass_fields__.get(_python_name(json_name))
-        if field is None:
-            continue
-
-        if value and json_name.endswith("Ms"):
-            value /= 1000
-        elif value and field.type in DATETIME_TYPES:
-            value = datetime.fromisoformat(value)
-        values.setdefault(field.name, value)
-    return cls(**values)
+        if json_name in readers:
+            name, convert = readers[json_name]
+            parsed[name] = convert(value) if convert and value else value
+    return cls(**parsed | values)
 
 
-@lru_cache
-def _python_name(json_name: str) -> str:
-    return re.sub("([A-Z])", r"_\1", json_name.removesuffix("Ms")).lower()
+def _build_readers(cls: type[Any]) -> dict[str, Reader]:
+    """Return the readers of a dataclass's fields, by the names that they may have in JSON."""
+    readers: dict[str, Reader] = {}
+    for field in fields(cls):
+        json_name = re.sub("_([a-z])", lambda match: match[1].upper(), field.name)
+        readers[json_name] = field.name, datetime.fromisoformat if field.type in DATETIME_TYPES else None
+        readers[f"{json_name}Ms"] = field.name, lambda ms: ms / 1000
+    return readers
+
+
+READERS = {cls: _build_readers(cls) for cls in (ClosedPeriod, Decision, Crossing, LimitStatus, LimitUsage, Usage)}

@@ -73,7 +73,7 @@ def build_body(policy: Requests, key: Key | None, fields: Mapping[str, Any]) -> 
 
 def requests_in(body: Json) -> list[Json]:
     """Return the requests of a body, whether it has one or a list."""
-    return list(body.get("requests", [body]))
+    return list(body["requests"]) if "requests" in body else [body]
 
 
 def cost_of(request: Json) -> Cost:
@@ -120,10 +120,15 @@ def _build_request(policy: str, key: Key | None, fields: Mapping[str, Any]) -> J
         raise TidegateError(f"a request may have cost, plan, limits and billing_day, got {sorted(unknown)}")
     if isinstance(key, UUID):
         key = str(key)
-
     _validate_key(key)
+
+    request: Json = {"policy": policy, "key": key}
+    return request | _build_fields(fields) if fields else request
+
+
+def _build_fields(fields: Mapping[str, Any]) -> Json:
     validate_cost("cost", fields.get("cost", 1))
-    body = without_none(policy=policy, key=key, **fields)
+    body = without_none(**fields)
 
     if (day := body.pop("billing_day", None)) is not None:
         if not BILLING_DAY.fullmatch(str(day)):

@@ -30,8 +30,8 @@ class HoldSlot:
         except IndexError:
             return None
 
-    def put_back(self, hold: Hold) -> None:
-        """Undo take(), after a settlement was rejected."""
+    def put(self, hold: Hold) -> None:
+        """Fill the empty slot, when the reservation is granted, or after its settlement was rejected."""
         self._holds.append(hold)
 
 

@@ -41,7 +41,7 @@ def encode_batch(calls: list[str], timeout: float, catalog: Catalog | None) -> s
 
 def decode_response(status: int, body: bytes, call_count: int) -> Json:
     """Return a response that has an answer for each call. Otherwise raise NotSentError or ValueError."""
-    response: Json = json.loads(body) if body.startswith(b"{") else {}
+    response: Json = json.loads(body.decode()) if body.startswith(b"{") else {}
 
     answers = response.get("answers")
     if status == HTTPStatus.OK and isinstance(answers, list) and len(answers) == call_count:
