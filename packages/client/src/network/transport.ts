@@ -56,6 +56,8 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
   const name = url.startsWith("https:") ? "https" : "http";
   const http = globalThis.process.getBuiltinModule(name);
   const agent = new http.Agent(AGENT);
+  const target = globalThis.process.getBuiltinModule("url").urlToHttpOptions(new URL(url));
+  const requestOptions = { ...target, ...options, method: "POST", agent };
   // Node can reset neither a TLS connection nor a Unix socket.
   const canReset = name === "http" && options.socketPath === undefined;
 
@@ -63,7 +65,7 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
     post: (body, signal) =>
       new Promise((resolve, reject) => {
         signal.throwIfAborted();
-        const request = http.request(url, { ...options, method: "POST", agent });
+        const request = http.request(requestOptions);
         signal.addEventListener("abort", () => {
           // After an ordinary close, the kernel would go on sending the batch, and it could run after newer calls.
           if (canReset && request.socket?.readyState === "open") request.socket.resetAndDestroy();
