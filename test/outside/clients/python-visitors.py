@@ -64,13 +64,6 @@ class Visitors(unittest.TestCase):
                 visitor = finder.find(from_uvicorn("127.0.0.1", {"x-forwarded-for": forged}))
                 self.assertEqual(visitor.address, "127.0.0.1")
 
-    def test_a_contradicted_header_before_uvicorn(self):
-        finder = VisitorFinder()
-        finder.find(from_wsgi("127.0.0.1", {"x-real-ip": "192.0.2.1"}, "/cart"))
-
-        visitor = finder.find(from_uvicorn("127.0.0.1", {**FORGED, "x-real-ip": "192.0.2.2"}))
-        self.assertEqual(visitor.address, "127.0.0.1")
-
     def test_a_proper_proxy_before_uvicorn(self):
         for hops in "203.0.113.1, 192.0.2.1", "192.0.2.1, 10.0.0.1", "192.0.2.1, 198.51.100.7, 35.191.0.1":
             with self.subTest(hops):

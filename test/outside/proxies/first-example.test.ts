@@ -168,12 +168,10 @@ async function visitBehind(proxy: (typeof PROXIES)[number], context: TestContext
   ]);
   context.onTestFinished(() => browser.close());
   const page = await browser.newPage();
-  // Behind a silent proxy, no second header can expose a forger, so a visitor protects only the path of its request.
-  const path = "isSilent" in proxy ? "/signup" : "/cart";
   // First a developer's browser, past the proxy, and then a visitor.
   for (const url of [`http://localhost:${back}/`, `https://shop.example:${port}/`]) {
     await page.goto(url);
-    await page.evaluate((target) => fetch(target, { method: "POST" }), path);
+    await page.evaluate(() => fetch("/signup", { method: "POST" }));
   }
 
   const forge = (index: number) => {

@@ -28,8 +28,7 @@ var (
 //
 // A private peer is taken for a proxy, but it passes on the headers that it does not write. A proxy that writes a
 // header writes it always. So once a real visitor has arrived without one, that header counts as forged from this peer.
-// Proxies are configured by path, so this holds only for the first segment of that visitor's path. On other paths,
-// the header counts unless another one contradicts it.
+// Proxies are configured by path, so this holds only for the first segment of that visitor's path.
 type Finder struct {
 	headers   []string
 	omissions omissions
@@ -76,37 +75,13 @@ func (f *Finder) readWrittenHeader(peer string, p Peer) []string {
 				f.omissions.record(peer, name, firstSegment(p.Path))
 			}
 		case !f.omissions.isEmpty() && f.omissions.has(peer, name, firstSegment(p.Path)):
-		case !f.omissions.isEmpty() && f.isContradicted(peer, name, p):
-			return []string{p.Address}
+		case name == "forwarded":
+			return readForwarded(value)
 		default:
-			return readHops(name, value)
+			return strings.Split(value, ",")
 		}
 	}
 	return nil
-}
-
-// isContradicted reports whether the peer omits a header on some path, and a later header names another public visitor.
-// Either of the two may be the forged one, so the request counts as the peer's own.
-func (f *Finder) isContradicted(peer, name string, p Peer) bool {
-	if !f.omissions.has(peer, name, anywhere) {
-		return false
-	}
-
-	trace := func(other string) string {
-		return traceHops(append(readHops(other, p.header(other)), p.Address), p).Address
-	}
-	claimed := parseHop(trace(name))
-	return slices.ContainsFunc(f.headers[slices.Index(f.headers, name)+1:], func(other string) bool {
-		visitor := trace(other)
-		return kindOf(visitor) == noProxy && parseHop(visitor) != claimed
-	})
-}
-
-func readHops(name, value string) []string {
-	if name == "forwarded" {
-		return readForwarded(value)
-	}
-	return strings.Split(value, ",")
 }
 
 // firstSegment reads a path as nginx does to choose a location, so that "/api/../health" has "health".

@@ -13,8 +13,6 @@ const (
 	// Callers choose the segments. So at this size a new omission is dropped, because nobody may evict a known one.
 	maxOmissions  = 3000
 	sweepInterval = time.Minute
-	// anywhere stands for any segment, because none has a slash. Each omission is recorded for it too.
-	anywhere = "/"
 )
 
 // omissions remembers which forwarding headers a proxy does not write, for each first segment of a path. Each call
@@ -43,18 +41,15 @@ func (o *omissions) has(peer, header, segment string) bool {
 }
 
 func (o *omissions) record(peer, header, segment string) {
-	now := time.Now()
+	// The copy does not keep the whole request line in memory.
+	key, now := omission{peer, header, strings.Clone(segment)}, time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.sweep(now)
-	// The copy does not keep the whole request line in memory.
-	for _, place := range []string{anywhere, strings.Clone(segment)} {
-		key := omission{peer, header, place}
-		if _, isKnown := o.expiresAt[key]; isKnown || len(o.expiresAt) < maxOmissions {
-			o.expiresAt[key] = now.Add(omissionTTL)
-		}
+	if _, isKnown := o.expiresAt[key]; isKnown || len(o.expiresAt) < maxOmissions {
+		o.expiresAt[key] = now.Add(omissionTTL)
+		o.count.Store(int64(len(o.expiresAt)))
 	}
-	o.count.Store(int64(len(o.expiresAt)))
 }
 
 func (o *omissions) sweep(now time.Time) {

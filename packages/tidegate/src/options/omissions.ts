@@ -6,9 +6,6 @@ const TTL_MS = 3_600_000;
 const MAX_OMISSIONS = 3_000;
 const SWEEP_INTERVAL_MS = 60_000;
 
-/** Stands for any segment, because none has a slash. Each omission is recorded for it too. */
-export const ANYWHERE = "/";
-
 export class Omissions {
   readonly #nowMs: () => number;
   /** By peer, header and segment. */
@@ -38,11 +35,9 @@ export class Omissions {
   record(peer: string, header: string, segment: string): void {
     const nowMs = this.#nowMs();
     this.#sweep(nowMs);
-    for (const place of [ANYWHERE, segment]) {
-      const omission = `${peer} ${header} ${place}`;
-      const hasRoom = this.#expiresAtMs.size < MAX_OMISSIONS || this.#expiresAtMs.has(omission);
-      if (hasRoom) this.#expiresAtMs.set(omission, nowMs + TTL_MS);
-    }
+    const omission = `${peer} ${header} ${segment}`;
+    const hasRoom = this.#expiresAtMs.size < MAX_OMISSIONS || this.#expiresAtMs.has(omission);
+    if (hasRoom) this.#expiresAtMs.set(omission, nowMs + TTL_MS);
   }
 
   #sweep(nowMs: number): void {

@@ -8,8 +8,6 @@ TTL_SECONDS = 3_600
 MAX_OMISSIONS = 3_000
 """Callers choose the segments. So at this size a new omission is dropped, because nobody may evict a known one."""
 SWEEP_INTERVAL_SECONDS = 60
-ANYWHERE = "/"
-"""Stands for any segment, because none has a slash. Each omission is recorded for it too."""
 
 
 class Omissions:
@@ -37,10 +35,10 @@ class Omissions:
         """Add or renew an omission."""
         now = time.monotonic()
         self._sweep(now)
+        omission = peer, header, segment
         with self._lock:
-            for omission in (peer, header, ANYWHERE), (peer, header, segment):
-                if len(self._expires_at) < MAX_OMISSIONS or omission in self._expires_at:
-                    self._expires_at[omission] = now + TTL_SECONDS
+            if len(self._expires_at) < MAX_OMISSIONS or omission in self._expires_at:
+                self._expires_at[omission] = now + TTL_SECONDS
 
     def _sweep(self, now: float) -> None:
         if now < self._next_sweep:

@@ -2,8 +2,7 @@
 
 A private peer is taken for a proxy, but it passes on the headers that it does not write. A proxy that writes a header
 writes it always. So once a real visitor has arrived without one, that header counts as forged from this peer.
-Proxies are configured by path, so this holds only for the first segment of that visitor's path. On other paths,
-the header counts unless another one contradicts it.
+Proxies are configured by path, so this holds only for the first segment of that visitor's path.
 """
 
 import os
@@ -12,7 +11,7 @@ import re
 
 from .address import ClientAddress, parse_hop
 from .known_proxies import CLOUDFLARE_HEADER, CLOUDFLARE_WORKER_HEADER, HOST_HEADERS, find_proxy_kind
-from .omissions import ANYWHERE, Omissions
+from .omissions import Omissions
 from .origin import Origin
 
 FORWARDED_FOR = "x-forwarded-for"
@@ -55,17 +54,14 @@ class VisitorFinder:
         """By default, uvicorn replaces a peer on the loopback by an entry of X-Forwarded-For, even a forged one."""
         if origin.peer not in origin.forwarded_for:
             return origin.peer
-        for peer in LOOPBACKS:
-            if self._omits(peer, FORWARDED_FOR, origin) or self._is_contradicted(peer, FORWARDED_FOR, origin):
-                return peer
-        return origin.peer
+        return next((peer for peer in LOOPBACKS if self._omits(peer, FORWARDED_FOR, origin)), origin.peer)
 
     def _read_written_header(self, peer: str, origin: Origin) -> list[str]:
         """Return the hops in the first header that the peer is not known to omit."""
         for name in self._headers:
             value = origin.header(name)
             if value and not self._omits(peer, name, origin):
-                return [peer] if self._is_contradicted(peer, name, origin) else _read_hops(name, value)
+                return _read_hops(name, value)
             # A health check or a developer's browser may reach the application past its proxy, but has neither sign.
             if not value and (any(map(origin.header, self._headers)) or _is_from_public_page(origin)):
                 self._omissions.record(peer, name, _read_first_segment(origin.path))
@@ -73,20 +69,6 @@ class VisitorFinder:
 
     def _omits(self, peer: str, name: str, origin: Origin) -> bool:
         return bool(self._omissions) and self._omissions.has(peer, name, _read_first_segment(origin.path))
-
-    def _is_contradicted(self, peer: str, name: str, origin: Origin) -> bool:
-        """Return whether the peer omits a header on some path, and a later header names another public visitor.
-
-        Either of the two may be the forged one, so the request counts as the peer's own.
-        """
-        if not self._omissions or not self._omissions.has(peer, name, ANYWHERE):
-            return False
-
-        claimed, *others = (
-            _trace_hops([*_read_hops(header, origin.header(header)), peer], origin).address
-            for header in self._headers[self._headers.index(name) :]
-        )
-        return any(find_proxy_kind(other) is None and parse_hop(other) != parse_hop(claimed) for other in others)
 
 
 def _read_first_segment(path: str) -> str:
