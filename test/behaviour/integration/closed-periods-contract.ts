@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { calendarWindow, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
-import { applyOwed } from "tidegate/internal/service";
+import { applyOwed, updateTerms } from "tidegate/internal/service";
 import { test } from "vitest";
 import type { World } from "../traps/worlds.ts";
 
@@ -377,6 +377,17 @@ export function closedPeriodsContract(world: World): void {
       assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 10 pro", february]);
     },
   );
+
+  test("further units of January do not undo an upgrade in a February without checks", async () => {
+    const { limiter, use } = await open();
+    await use(10, "small");
+    await goTo("02-02");
+    await owe(limiter, 4, "01-31", "small");
+    await updateTerms(limiter, { ...key, plan: "pro" });
+    await owe(limiter, 3, "01-30", "small");
+    await goTo("03-02");
+    assert.deepEqual(await rowsOf(limiter), ["01-01 02-01 10 small", "02-01 03-01 7 pro"]);
+  });
 
   test.for([
     ["yearly", 1_000, ["01-01 01-10 11 small change"]],

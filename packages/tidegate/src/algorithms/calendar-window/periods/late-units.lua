@@ -90,6 +90,11 @@ local function place(record, window, late, used)
   return 0
 end
 
+-- Whether the current period has anything to bill. Its count has `used` units.
+local function isInUse(record, window, used)
+  return used > 0 or Drafts.findLateUnits(record, window) > 0
+end
+
 -- The key must be advanced. `before` is the result of measureCounts(). `lateByLimit` has lists of tables with:
 --   units        below 0 for a refund
 --   at           when they were served
@@ -97,10 +102,10 @@ end
 -- Returns true if a current period was in use, and all units are from before the current periods.
 function LateUnits.bill(key, lateByLimit, before)
   local record, windows = Windows.load(key)
-  local isInUse, hasLate, hasCurrent = false, false, false
+  local wasInUse, hasLate, hasCurrent = false, false, false
   for _, window in ipairs(windows) do
     local used, isConcerned = before[window.index] - window.recorded, false
-    isInUse = isInUse or used > 0
+    wasInUse = wasInUse or isInUse(record, window, used)
     for _, late in ipairs(lateByLimit[window.index]) do
       if isLate(record, window, late.at) then
         isConcerned, hasLate = true, true
@@ -114,22 +119,23 @@ function LateUnits.bill(key, lateByLimit, before)
     end
   end
   Windows.save(key, windows)
-  return isInUse and hasLate and not hasCurrent
+  return wasInUse and hasLate and not hasCurrent
 end
 
 -- Bills units that were served under other calendars than the stored `windows` of the key with this name, and writes
 -- only its record. Returns false unless the periods of these windows are in use, and have begun after the units.
 function LateUnits.billWithoutCounts(name, windows, lateUnits)
+  local record = PeriodRecord.load({ name = name })
   for _, window in ipairs(windows) do
-    local isInUse = CalendarWindow.endOf(window.state) > Call.now and Windows.usedInPeriod(window) > 0
+    local isCurrent = CalendarWindow.endOf(window.state) > Call.now
+    local isKept = isCurrent and isInUse(record, window, Windows.usedInPeriod(window))
     for _, late in ipairs(lateUnits) do
-      if not isInUse or late.at >= Windows.startOfPeriod(window) then
+      if not isKept or late.at >= Windows.startOfPeriod(window) then
         return false
       end
     end
   end
 
-  local record = PeriodRecord.load({ name = name })
   for _, window in ipairs(windows) do
     for _, late in ipairs(lateUnits) do
       local at = math.max(late.at, Call.now - CalendarWindow.FINAL_AFTER_US)

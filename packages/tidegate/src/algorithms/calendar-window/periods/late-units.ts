@@ -84,7 +84,9 @@ export function billLateUnits(
   // January's units must not put January's plan on a February that is in use.
   const keepsChoice =
     splitChoice(storedChoice).terms !== "" &&
-    windows.some(({ state, open }) => before[state.index]! > open.recorded) &&
+    windows.some((window) =>
+      isInUse(record, window, before[window.state.index]! - window.open.recorded),
+    ) &&
     windows.every((window) => unitsOf(window.state).every(({ at }) => isLate(record, window, at)));
 
   for (const window of concerned) {
@@ -110,7 +112,7 @@ export function billWithoutCounts(
   const windows = listWindows(limits, keyState, record.open);
   const isLater = (window: Window) =>
     calendarEndOf(window.state) > keyState.now &&
-    usedInPeriod(window) > 0 &&
+    isInUse(record, window, usedInPeriod(window)) &&
     late.every(({ at }) => at < startOfPeriod(window));
   if (late.length === 0 || windows.length === 0 || !windows.every(isLater)) return undefined;
 
@@ -121,6 +123,11 @@ export function billWithoutCounts(
     }
   }
   return withRecord(keyState, record, windows);
+}
+
+/** Whether the current period has anything to bill. Its count has `used` units. */
+function isInUse(record: PeriodRecord, window: Window, used: number): boolean {
+  return used > 0 || findLateUnits(record, window) > 0;
 }
 
 /** Whether an instant is in an earlier window, or before the end of a period that has closed in this one. */
