@@ -145,15 +145,9 @@ export function decodeLosses({ keptSinceMs, entries }: StoredLosses, nowMs: numb
   return { keptSinceMs: keptSinceMs ?? nowMs, losses };
 }
 
-/** @param counts the counts that were loaded from the database. */
-export async function readSavedLosses(
-  database: Database,
-  counts: { hasKeptPeriods(): boolean },
-  nowMs: number,
-): Promise<LossRecord> {
+export async function readSavedLosses(database: Database, nowMs: number): Promise<LossRecord> {
   const saved = await database.readMeta<SavedRecord>(LOSSES_ROW).catch(() => undefined);
-  // Tidegate 0.3 has kept periods, but no record.
-  if (saved === undefined) return { keptSinceMs: counts.hasKeptPeriods() ? 0 : nowMs, losses: [] };
+  if (saved === undefined) return { keptSinceMs: nowMs, losses: [] };
 
   const losses = saved.losses.filter(({ toMs }) => toMs > nowMs - KEEP_MS).slice(-MAX_OWN_LOSSES);
   if (saved.runningNode !== undefined) {

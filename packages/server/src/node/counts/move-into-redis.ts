@@ -7,12 +7,7 @@
 import { hash } from "node:crypto";
 import { type Limiter, TidegateError } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
-import {
-  carryCounts,
-  type Move,
-  type SavedStore,
-  withLongTimeout,
-} from "tidegate/internal/service";
+import { carryCounts, type Move, withLongTimeout } from "tidegate/internal/service";
 import { drawBytes, toMs } from "tidegate-control/base";
 import { LOSSES_ROW, type ProcessLosses, readSavedLosses } from "../billing/losses.ts";
 import { type Database, type Owner, setMeta } from "../database/database.ts";
@@ -43,8 +38,7 @@ export async function moveIntoRedis(
   const readMeta = <Value>(name: string) => database.readMeta<Value>(name).catch(() => undefined);
   // Each save of counts also records its time in the row "times".
   const times = await readMeta<SaveTimes>("times");
-  const savedMove = await readMeta<Move>(ROW);
-  const move = savedMove ?? (times && (await markIfCurrent(database, times)));
+  const move = (await readMeta<Move>(ROW)) ?? (times && (await markIfCurrent(database, times)));
   if (move === undefined) {
     const message =
       "the saved counts are ignored, because a version before 0.4 has used Redis since; " +
@@ -53,19 +47,12 @@ export async function moveIntoRedis(
     return;
   }
 
-  const hasRecord = Boolean(await readMeta(LOSSES_ROW));
-  if (!times && !hasRecord) return;
-
-  const counts = new SavedCounts(options);
-  await counts.load();
-  counts.clock.endLoad();
-
   // The record needs the time of the last save, which the move deletes.
   const nowMs = options.clock ? options.clock.now() / 1_000 : toMs(options.timers.timestamp());
-  const record = await readSavedLosses(database, counts, nowMs);
-  if (times) await moveCounts(limiter, counts.store, move, options);
-  // Counts that stay on the disk must not date a Redis that was emptied after their first start with it.
-  if (!hasRecord && savedMove !== undefined) return;
+  const hasRecord = Boolean(await readMeta(LOSSES_ROW));
+  const record = hasRecord ? await readSavedLosses(database, nowMs) : undefined;
+  if (times) await moveCounts(limiter, move, options);
+  if (record === undefined) return;
 
   losses.adopt(record, () => {
     database.write(["DELETE FROM meta WHERE name = ?", LOSSES_ROW]).catch((error) => {
@@ -83,19 +70,18 @@ async function markIfCurrent(database: Database, times: SaveTimes): Promise<Move
     (await database.readMeta<Owner>("owner").catch(() => undefined)) ?? {};
   if (startedAt === undefined || Date.parse(startedAt) > times.savedMs) return undefined;
 
-  // A backup from before the upgrade has no mark, but gets the same id.
+  // A backup of its last run has no mark, but gets the same id.
   const move = createMove(hash("sha256", `${name} ${startedAt}`).slice(0, 2 * ID_BYTES));
   await database.writeDurably(setMeta(ROW, move));
   return move;
 }
 
-async function moveCounts(
-  limiter: Limiter,
-  store: SavedStore,
-  move: Move,
-  { database, logger }: CountsOptions,
-): Promise<void> {
-  if (store.size === 0) {
+async function moveCounts(limiter: Limiter, move: Move, options: CountsOptions): Promise<void> {
+  const { database, logger } = options;
+  const counts = new SavedCounts(options);
+  await counts.load();
+  counts.clock.endLoad();
+  if (counts.store.size === 0) {
     logger.warn(
       { file: database.path },
       "no saved counts can move into Redis; those of gossip never do",
@@ -104,7 +90,7 @@ async function moveCounts(
   }
 
   const backup = move.carried.length === 0 ? await database.copy(".backup") : undefined;
-  const result = await carryCounts(store, withLongTimeout(limiter), move).catch((cause) => {
+  const result = await carryCounts(counts.store, withLongTimeout(limiter), move).catch((cause) => {
     const message = `the counts in ${database.path} must move into Redis first, but ${messageOf(cause)}`;
     throw new TidegateError("STORE_UNAVAILABLE", message, { cause });
   });

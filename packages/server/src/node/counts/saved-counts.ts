@@ -68,11 +68,6 @@ export class SavedCounts {
     return this.#running !== undefined;
   }
 
-  /** Whether the loaded counts are whole, and from a version that keeps closed periods. Call it before start(). */
-  hasKeptPeriods(): boolean {
-    return this.loss === undefined && this.#gossipLines.length === 0 && this.store.hasAnyTerms();
-  }
-
   /** Loads all that can be read. No error of the disk makes it fail. */
   async load(): Promise<void> {
     const { database, logger } = this.#options;

@@ -52,23 +52,21 @@ async function deploy(t: TestContext) {
 
 describe.skipIf(withoutRedis)("with Redis", () => {
   test.for(["stays standalone", "moves"])(
-    "after 0.3, the export of a service that %s names no loss",
+    "after 0.3, which has recorded no losses, the export of a service that %s says so",
     async (step, t) => {
       const { redis, directory, start } = await deploy(t);
       await writeTo(directory, REMOVE_NEW_ROWS);
       const { service } = await start(step === "moves" ? { store: redis.url } : {});
-      if (step === "moves") {
-        await eventually(async () =>
-          assert.ok(await redis.client.exists("tidegate:{admin}:kept-since")),
-        );
-      }
 
       const admin = createAdminClient(service.addresses.admin.port);
       const { json } = await admin("POST", "/admin/v1/policies/api/usage", {
         keys: [],
         previous: true,
       });
-      assert.deepEqual((json as UsageReport).losses, []);
+      assert.deepEqual(
+        (json as UsageReport).losses?.map(({ kind }) => kind),
+        ["before"],
+      );
     },
   );
 

@@ -7,7 +7,6 @@ import {
 } from "../../algorithms/calendar-window/periods/windows.ts";
 import { earlierUnitsOf } from "../../algorithms/calendar-window/window-state.ts";
 import { spansOf } from "../../algorithms/spans.ts";
-import { splitChoice } from "../../algorithms/state/choice.ts";
 import { blockedFor, metadataOf } from "../../algorithms/state/metadata.ts";
 import { mapLimits } from "../../algorithms/state/state.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -19,17 +18,6 @@ import { stateAt } from "./tables/policy-tables.ts";
 export function findChoice(memory: InMemory, policy: Policy, key: string): string | undefined {
   const location = memory.keys.findAsStored(policy, key);
   return location && metadataOf(stateAt(location, memory.now())).choice;
-}
-
-/** Whether any key has the terms of a period, which no version before 0.3 has stored. */
-export function hasAnyTerms(memory: InMemory): boolean {
-  const now = memory.now();
-  return [...memory.keys.tables()].some(({ table }) =>
-    table.keys.some((_, slot) => {
-      const { choice } = metadataOf(table.stateWithMetadata(slot, now));
-      return splitChoice(choice).terms !== "";
-    }),
-  );
 }
 
 /** The store must have the key, and converts it to the policy. */
