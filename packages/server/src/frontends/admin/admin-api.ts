@@ -50,12 +50,8 @@ export function createAdminApi({ node, access }: FrontendContext): HttpHandler {
     const body = isGet ? undefined : await receiveJson(request, route.maxBytes);
     const permission = isGet || route.onlyReads ? "read" : "admin";
     const call = { node, caller, permission, pathParameter, query, body, status } as const;
-    if (route.scansStore) {
-      const list = await withLongSilence(request.socket, async () => route.answer(call));
-      return { body: JSON.stringify(list), isLarge: true };
-    }
-
-    const result = await route.answer(call);
+    const result = await withLongSilence(request.socket, async () => route.answer(call));
+    if (route.scansStore) return { body: JSON.stringify(result), isLarge: true };
     if (!Buffer.isBuffer(result)) return { body: JSON.stringify(result) };
     if (route.fileType === undefined) return { body: result };
     return { body: result, headers: { "Content-Type": `${route.fileType}; charset=utf-8` } };

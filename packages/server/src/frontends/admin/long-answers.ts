@@ -1,5 +1,5 @@
-// The list of a policy's keys may exceed two bounds of a connection: its time of silence, and its memory. The route
-// bounds the size of that list itself.
+// Admin calls may exceed two bounds of a connection. Changing a policy with many overrides, or listing its keys, can
+// take longer than a socket may be silent. That list can also exceed a connection's memory, so its route bounds it.
 
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
