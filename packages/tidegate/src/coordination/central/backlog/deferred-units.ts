@@ -63,10 +63,13 @@ export function deferExcess(backlog: Backlog, answered: AnsweredCharge, now: num
   }
 }
 
-/** Reduces the deferred units of their keys by the refunds among these sums. The store has never got those units. */
+/**
+ * Reduces the deferred units of their keys by the refunds among these sums. An entry that was sent must not change,
+ * because the store may have it.
+ */
 export function setOffDeferred(backlog: Backlog, sums: readonly OwedUnits[], now: number): void {
   for (const refund of sums.filter(({ isRefund }) => isRefund)) {
-    for (const deferred of listDeferred(backlog, refund)) {
+    for (const deferred of listDeferred(backlog, refund).filter(isUnsent)) {
       const owed = deferred.parts[0]!;
       backlog.update(deferred, () => owed.setOff(refund.copyFor(owed.policy), now));
       if (owed.isEmpty) backlog.remove(deferred);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { slidingWindow } from "tidegate";
-import { test } from "vitest";
+import { test, vi } from "vitest";
 import { ada, monthly, startNode } from "../outage-node.ts";
 
 const ROUND_TRIP_MS = 200;
@@ -81,6 +81,22 @@ test("a refund is set off against them", async () => {
 
   await timer.advanceMs(80_000);
   assert.equal(await countAllowed(11), 10);
+});
+
+test("a refund does not change those that were sent without an answer", async () => {
+  const { limiter, store, timer, speedUp } = await startOverdrawnNode();
+  const run = vi.spyOn(store, "run").mockReturnValueOnce(new Promise(() => {}));
+  const listTakes = () => run.mock.calls.flat().filter((command) => command.kind === "take");
+  while (listTakes().length === 0) await timer.advanceMs(10);
+
+  void limiter.refund({ ...ada, cost: 1 });
+  await timer.advanceMs(5_000);
+  await speedUp();
+
+  const [first, ...later] = listTakes();
+  const resent = later.filter(({ record }) => record?.id === first.record.id);
+  assert.ok(resent.length > 0);
+  for (const { parts } of resent) assert.equal(parts[0].cost, first.parts[0].cost);
 });
 
 test("larger limits end them", async () => {
