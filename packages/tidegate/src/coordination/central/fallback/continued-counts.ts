@@ -64,14 +64,11 @@ export class ContinuedCounts {
     const last = countsInMemory(part.policy) ? this.#node.lastCounts.takeNews(part) : undefined;
     if (last === undefined) return;
 
-    // A slow store still answers during an outage. Under "share", such an answer may only raise a count, or each one
-    // would hand the node a new share of what is left.
+    // A slow store still answers during an outage. Such an answer may only raise a count, or the node could exceed the
+    // limit on its own, and under "share" each answer would hand it a new share of what is left.
     const { key, policy } = part;
     const isLate = last.receivedAt > this.#circuits.answeredAt(part) + 1_000 * policy.timeoutMs;
-    const floor =
-      isLate && policy.onStoreFailure === "share"
-        ? this.#read(last.policy, key).map(({ local, state }) => spansOf(local, state))
-        : undefined;
+    const floor = isLate ? this.#read(last.policy, key).map(findFloor) : undefined;
 
     // The store counts this node's units from their arrival, so in its answer they are younger by a round trip.
     const lagMs = isLate ? (this.#circuits.find(part).diagnosis.roundTripMs ?? 0) : 0;
@@ -219,6 +216,14 @@ function findEndOfCharge(count: LocalCount): number {
 function findEndOfRefund({ whole, local, state }: LocalCount): number {
   const hasPeriods = periodStartOf(local, state) !== undefined;
   return hasPeriods ? windowEnd(local, state) : state.now + whole.windowUs;
+}
+
+/**
+ * Returns the units that a late answer must leave in a count. An answer has no times for the units of a sliding limit,
+ * and keeping the highest of all guesses would deny a steady caller. So only a share of such a limit has a floor.
+ */
+function findFloor({ whole, local, state }: LocalCount): readonly Span[] {
+  return isSliding(local) && local === whole ? [] : spansOf(local, state);
 }
 
 function raiseTo({ local, state }: LocalCount, floor: readonly Span[]): void {
