@@ -233,7 +233,7 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
     how:
       `${workload.title}, as in the tables of hybrid, but 5,000 requests/s to one node. The checkouts run at the ` +
       "same time, each with a Redis of its own.",
-    valuesTitle: "Redis CPU per request, median [min – max]",
+    valuesTitle: "Redis CPU per request, median [min–max]",
     measurements: Array.from(results, ([contender, own]): Measurement => {
       const values = own.map(({ redis, requests }) => redis.cpuUs / requests);
       const value = median(own.map(({ nodeCpuUs, requests }) => nodeCpuUs / requests));

@@ -102,7 +102,7 @@ function latencySection(results: Record<string, number>[][]): Section {
       `The time that a check takes at a steady ${count(CALM_PER_SECOND)} requests a second. Less is better. ` +
       "The time counts from the moment when a request was due, so it includes up to a millisecond of delay " +
       "in the load generator. The last row sends only a `PING`, for comparison.",
-    valuesTitle: "p99, median [min – max]",
+    valuesTitle: "p99, median [min–max]",
     measurements: LATENCY_CONTENDERS.map((contender, index) => ({
       contender,
       unit: "ms",

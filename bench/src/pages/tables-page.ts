@@ -1,7 +1,7 @@
-// The text of docs/measurements/tables.md: an introduction, the contents, and the tables in groups.
+// The text of docs/measurements/tables.md: an introduction, and the tables in groups.
 
 import type { Benchmark, Run } from "../benchmark.ts";
-import { anchorOf, sectionToMarkdown } from "../report/markdown.ts";
+import { sectionToMarkdown } from "../report/markdown.ts";
 
 const INTRODUCTION = [
   "## How to read a table",
@@ -10,7 +10,7 @@ const INTRODUCTION = [
 ];
 
 const LEGEND = [
-  "- **median [min – max]** is the median of several rounds, followed by the lowest and the highest " +
+  "- **median [min–max]** is the median of several rounds, followed by the lowest and the highest " +
     "round.",
   "- **this ÷ X** divides the row's figure by that of contender X. So 2.00 × means twice as fast in a " +
     "table of rates, but twice as slow in a table of times. Ratios are taken within each round, so they " +
@@ -63,12 +63,9 @@ export function requireGroups(benchmarks: readonly Benchmark[]): void {
 
 /** Returns the page. */
 export function tablesPage(run: Run, origin: string): string {
-  const link = (title: string) => `[${title}](#${anchorOf(title)})`;
-  const contents: string[] = [];
   const body: string[] = [];
   for (const { title, benchmarks, text } of GROUPS) {
     const sections = benchmarks.flatMap((name) => run.sections[name] ?? []);
-    contents.push(`- **${link(title)}**`, ...sections.map((one) => `  - ${link(one.title)}`));
     body.push(`## ${title}`, text, ...sections.map(sectionToMarkdown));
   }
 
@@ -77,8 +74,6 @@ export function tablesPage(run: Run, origin: string): string {
     `These figures are ${origin}, which name the machine. [The first example](first-example.md) has its own page.`,
     ...INTRODUCTION,
     LEGEND.join("\n"),
-    "## Contents",
-    contents.join("\n"),
     ...body,
   ];
   return `${blocks.join("\n\n")}\n`;

@@ -51,7 +51,7 @@ function measurementsTable(section: Section): string {
   const { comparator, isInverse, measurements } = section;
   const hasValues = measurements.some(({ values }) => values.length > 0);
   const head = ["contender"];
-  if (hasValues) head.push(section.valuesTitle ?? "median [min – max]");
+  if (hasValues) head.push(section.valuesTitle ?? "median [min–max]");
   if (comparator !== undefined) head.push(`${comparator} ÷ this`);
   if (comparator !== undefined && !isInverse) head[2] = `this ÷ ${comparator}`;
   head.push(...(measurements[0]?.columns ?? []).map(({ title }) => title));
@@ -70,5 +70,10 @@ function measurementsTable(section: Section): string {
 function spread({ values, unit }: Measurement): string {
   const middle = show(median(values), unit);
   if (values.length === 1) return middle;
-  return `${middle} [${show(Math.min(...values), unit)} – ${show(Math.max(...values), unit)}]`;
+
+  // The median has the unit.
+  const [min, max] = [Math.min(...values), Math.max(...values)].map((value) =>
+    show(value, unit).replace(/\D+$/, ""),
+  );
+  return `${middle} [${min}–${max}]`;
 }

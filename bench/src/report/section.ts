@@ -50,7 +50,7 @@ export interface Section {
   readonly title: string;
   /** The caption: the quantity, whether more or less is better, and the method. Empty if the page has said it. */
   readonly how: string;
-  /** Title of the values. Default: "median [min – max]". */
+  /** Title of the values. Default: "median [min–max]". */
   readonly valuesTitle?: string;
   readonly measurements: readonly Measurement[];
   /** Contender to which the table's ratios refer. */

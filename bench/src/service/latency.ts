@@ -68,7 +68,7 @@ async function sendersSection(service: Service, { quick }: Effort): Promise<Sect
       "share the machine's cores, so a latency includes the sender's own work and its wait for a core. ghz is a " +
       "whole gRPC client. The light sender writes ready-made frames once a millisecond. If the cores are " +
       "hardly idle, the figures show the queue for them, and not the service.",
-    valuesTitle: "mean latency, median [min – max]",
+    valuesTitle: "mean latency, median [min–max]",
     measurements: await measureSteady(subjects, size),
     bounds: [LIGHT, GHZ].map((contender) => {
       return {
@@ -92,7 +92,7 @@ async function comparisonSection(ours: Peer, envoy: Peer, effort: Effort): Promi
     how:
       "The same load from the light sender, with calls of Envoy's rate limit API. Less is better. Each server " +
       `counts in a Redis of its own, whose processor time is not included. A round has ${count(size.calls)} calls.`,
-    valuesTitle: "mean latency, median [min – max]",
+    valuesTitle: "mean latency, median [min–max]",
     measurements: await measureSteady(subjects, size),
     comparator: ENVOY_ONE,
     isInverse: true,
