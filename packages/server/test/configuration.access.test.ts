@@ -52,7 +52,7 @@ test("the examples, `tidegate ratelimit` and `tidegate dashboard` need no `acces
   const environment = { TIDEGATE_HOST: "::" };
   accepted(await load(undefined, environment));
 
-  for (const command of [{ translated: {} }, { hasOnlyAdminPort: true }]) {
+  for (const command of [{ translated: {} }, { takesNoChecks: true }]) {
     const loadIn = (directory: string) => loadConfiguration({ environment, directory, ...command });
     accepted(await inDirectory({ "tidegate.yaml": POLICIES }, loadIn));
   }

@@ -225,11 +225,16 @@ test("every command works", async (t) => {
   const example = "/opt/tidegate/packages/server/tidegate.example.yaml";
   const log = join(directory, "log.csv");
   writeFileSync(log, "ms,key\n0,a\n1,a\n");
-  const options = { mounts: { "/tmp/log.csv": log } };
+  // The image listens on all addresses, so a file that it is to serve needs `access`.
+  const config = join(directory, "checked.yaml");
+  const access = { anonymous: { permissions: ["check"] } };
+  const api = { limits: [{ algorithm: "fixed-window", limit: 1, window: "1m" }] };
+  writeFileSync(config, JSON.stringify({ access, policies: { api } }));
+  const options = { mounts: { "/tmp/log.csv": log, "/tmp/tidegate.yaml": config } };
   const commands = [
     "--version",
     "check api user:42",
-    `config check ${example}`,
+    "config check /tmp/tidegate.yaml",
     `simulate /tmp/log.csv --policy api --config ${example}`,
   ];
 

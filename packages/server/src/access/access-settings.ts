@@ -175,8 +175,8 @@ function completeAccess({ access }: AccessSettings, loading: Loading): Partial<A
  * of answering 401, because proxies allow requests after an error: an upgrade would switch their limits off.
  */
 function requireOwnAccess(settings: AccessSettings & Exposure, loading: Loading): void {
-  const { isBuiltIn, translated, hasOnlyAdminPort } = loading.sources;
-  const isExempt = isBuiltIn || hasOnlyAdminPort || translated !== undefined;
+  const { isBuiltIn, translated, takesNoChecks } = loading.sources;
+  const isExempt = isBuiltIn || takesNoChecks || translated !== undefined;
   if (isExempt || loading.isSet("access") || !admitsStrangers(settings)) return;
 
   const wrong = `must be set, because other machines can reach ${show(settings.host)}`;

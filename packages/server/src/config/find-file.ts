@@ -21,8 +21,8 @@ export interface LoadOptions extends HeapTarget {
   readonly directory: string;
   /** The settings that `tidegate ratelimit` has translated from variables. The file overrides them. */
   readonly translated?: object | undefined;
-  /** Set by `tidegate dashboard`, which takes no checks. */
-  readonly hasOnlyAdminPort?: boolean | undefined;
+  /** Set by `tidegate dashboard` and `tidegate simulate`, which need no `access`. */
+  readonly takesNoChecks?: boolean | undefined;
 }
 
 export type FoundFile = {

@@ -52,8 +52,8 @@ export interface Sources extends HeapTarget {
   readonly directory: string;
   /** Set by `tidegate ratelimit`. `data` includes these settings. */
   readonly translated?: object | undefined;
-  /** Set by `tidegate dashboard`, which takes no checks. */
-  readonly hasOnlyAdminPort?: boolean | undefined;
+  /** Set by `tidegate dashboard` and `tidegate simulate`, which need no `access`. */
+  readonly takesNoChecks?: boolean | undefined;
   /** Whether `data` has our defaults, such as the example policies, because the user has no file. */
   readonly isBuiltIn?: boolean | undefined;
 }

@@ -25,6 +25,6 @@ export function dashboard(options: DashboardOptions, context: Context): Promise<
   return serve(
     options,
     { ...context, environment },
-    { hasOnlyAdminPort: true, frontends: [["admin", adminFrontend]] },
+    { takesNoChecks: true, frontends: [["admin", adminFrontend]] },
   );
 }

@@ -25,7 +25,7 @@ export interface ServeOptions {
 interface Variant {
   /** Settings from the variables of envoyproxy/ratelimit. */
   readonly translated?: object;
-  readonly hasOnlyAdminPort?: boolean;
+  readonly takesNoChecks?: boolean;
   readonly warnings?: readonly string[];
   readonly frontends: FrontendList;
 }
@@ -58,8 +58,8 @@ export async function serve(
   const stopped = stopSignal(() => reload());
 
   // The code of the service loads while the configuration is read.
-  const { translated, hasOnlyAdminPort } = variant ?? {};
-  const loadOptions = { file, environment, directory, translated, hasOnlyAdminPort };
+  const { translated, takesNoChecks } = variant ?? {};
+  const loadOptions = { file, environment, directory, translated, takesNoChecks };
   const [loaded, { startWithFrontends }] = await Promise.all([
     loadAtStart(loadOptions),
     import("../../service.ts"),
