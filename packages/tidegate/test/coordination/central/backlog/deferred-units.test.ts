@@ -94,9 +94,9 @@ test("a refund does not change those that were sent without an answer", async ()
   await speedUp();
 
   const [first, ...later] = listTakes();
-  const resent = later.filter(({ record }) => record?.id === first.record.id);
+  const resent = later.filter(({ record }) => record?.id === first!.record!.id);
   assert.ok(resent.length > 0);
-  for (const { parts } of resent) assert.equal(parts[0].cost, first.parts[0].cost);
+  for (const { parts } of resent) assert.equal(parts[0]!.cost, first!.parts[0]!.cost);
 });
 
 test("larger limits end them", async () => {
