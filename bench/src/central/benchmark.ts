@@ -7,7 +7,8 @@ import { BUCKET, FLEXIBLE, PAGE, PING, SLIDING } from "../first-example/settings
 import type { Request } from "../process/answer.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barsOf, count, ratioBar, showCost, showGain } from "../report/figures.ts";
-import { type Bound, ratio, type Section } from "../report/section.ts";
+import { ratio, type Section } from "../report/section.ts";
+import { boundSpeed } from "../report/speed-bound.ts";
 import { median } from "../report/statistics.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
@@ -84,15 +85,13 @@ function throughputSection(load: Load, results: Record<string, number>[][]): Sec
       return { contender, unit: "per second", values: all("perSecond"), columns };
     }),
     comparator: FLEXIBLE,
-    bounds: boundSpeed(load),
+    bounds: boundSpeed(
+      `\`check\` on ${nameOf(load)}`,
+      { ours: SLIDING, other: FLEXIBLE },
+      load.target,
+      "rates",
+    ),
   };
-}
-
-function boundSpeed(load: Load): Bound[] {
-  if (load.target === undefined) return [];
-
-  const title = `\`check\` on ${nameOf(load)}: speed ÷ ${FLEXIBLE}`;
-  return [{ title, contender: SLIDING, against: FLEXIBLE, atLeast: load.target }];
 }
 
 function latencySection(results: Record<string, number>[][]): Section {

@@ -3,7 +3,8 @@
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barOf, ratioBar, showGain } from "../report/figures.ts";
-import { type Bound, type Measurement, ratio, type Section } from "../report/section.ts";
+import { type Measurement, ratio, type Section } from "../report/section.ts";
+import { boundSpeed } from "../report/speed-bound.ts";
 import { mean } from "../report/statistics.ts";
 import { FEW_KEYS, type LoadName, MANY_KEYS, REAL_VISITORS } from "./loads.ts";
 import { planRounds, planTraceRounds } from "./rounds.ts";
@@ -41,7 +42,7 @@ export const middlewareBenchmark: Benchmark = {
           how: "",
           measurements: await measure(MIDDLEWARE_FILE, [ours, other], [load, place], effort),
           comparator: other,
-          bounds: boundSpeed(title, { ours, other }, targets[load]),
+          bounds: boundSpeed(title, { ours, other }, targets[load], "times"),
         };
       }
     }
@@ -63,6 +64,7 @@ export const memoryBenchmark: Benchmark = {
           `\`check\` in memory, ${load}`,
           { ours: SLIDING, other: FLEXIBLE },
           CHECK_TARGETS[load],
+          "times",
         ),
       };
     }
@@ -72,16 +74,6 @@ export const memoryBenchmark: Benchmark = {
 
 function describeApplication(framework: keyof typeof FRAMEWORKS, place: string, targets: Targets) {
   return { name: `${framework} ${place}`, place, targets, ...FRAMEWORKS[framework] };
-}
-
-function boundSpeed(
-  work: string,
-  { ours, other }: { readonly ours: string; readonly other: string },
-  atLeast: number | undefined,
-): Bound[] {
-  if (atLeast === undefined) return [];
-  // The table has times, so the peer's figure is divided by ours.
-  return [{ title: `${work}: speed ÷ ${other}`, contender: other, against: ours, atLeast }];
 }
 
 async function measure(

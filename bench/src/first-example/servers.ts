@@ -2,7 +2,8 @@
 
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { ratioBar, showGain } from "../report/figures.ts";
-import { type Bound, ratio, type Section } from "../report/section.ts";
+import { ratio, type Section } from "../report/section.ts";
+import { boundSpeed } from "../report/speed-bound.ts";
 import { replayTrace } from "../traffic/real-visitors.ts";
 import { measureServers, type ServerSetup, summarize } from "./measure-servers.ts";
 import { planHybridRounds, planRounds, type RoundPlan } from "./rounds.ts";
@@ -89,14 +90,6 @@ function titleOf({ name }: Pair, connections: number): string {
   return `${name}, ${describeLoad(connections)}`;
 }
 
-function boundSpeed(pair: Pair, connections: number): Bound[] {
-  const atLeast = pair.targets[connections];
-  if (atLeast === undefined) return [];
-
-  const title = `${titleOf(pair, connections)}: speed ÷ ${pair.other}`;
-  return [{ title, contender: pair.ours, against: pair.other, atLeast }];
-}
-
 async function* measurePairs(pairs: readonly Pair[], plan: RoundPlan): AsyncIterable<Section> {
   for (const pair of pairs) {
     const names = [pair.ours, pair.other];
@@ -107,7 +100,7 @@ async function* measurePairs(pairs: readonly Pair[], plan: RoundPlan): AsyncIter
         how: "",
         measurements: names.map((contender) => summarize(slices, contender, connections)),
         comparator: pair.other,
-        bounds: boundSpeed(pair, connections),
+        bounds: boundSpeed(titleOf(pair, connections), pair, pair.targets[connections], "rates"),
       };
     }
   }
