@@ -24,7 +24,7 @@ function createMove(id = drawBytes(ID_BYTES).toHex()): Move {
 
 /** Call it at each start without Redis. It never rejects, because the writer of counts reports a failing disk. */
 export async function prepareMove(database: Database): Promise<void> {
-  const saved = await database.readMeta<Move>(ROW).catch(() => undefined);
+  const saved = await readRow<Move>(database, ROW);
   await database.write(setMeta(ROW, createMove(saved?.id))).catch(() => undefined);
 }
 
@@ -35,10 +35,10 @@ export async function moveIntoRedis(
   options: CountsOptions,
 ): Promise<void> {
   const { database, logger } = options;
-  const readMeta = <Value>(name: string) => database.readMeta<Value>(name).catch(() => undefined);
   // Each save of counts also records its time in the row "times".
-  const times = await readMeta<SaveTimes>("times");
-  const move = (await readMeta<Move>(ROW)) ?? (times && (await markIfCurrent(database, times)));
+  const times = await readRow<SaveTimes>(database, "times");
+  const move =
+    (await readRow<Move>(database, ROW)) ?? (times && (await markIfCurrent(database, times)));
   if (move === undefined) {
     const message =
       "the saved counts are ignored, because a version before 0.4 has used Redis since; " +
@@ -49,7 +49,7 @@ export async function moveIntoRedis(
 
   // The record needs the time of the last save, which the move deletes.
   const nowMs = options.clock ? options.clock.now() / 1_000 : toMs(options.timers.timestamp());
-  const hasRecord = Boolean(await readMeta(LOSSES_ROW));
+  const hasRecord = Boolean(await readRow(database, LOSSES_ROW));
   const record = hasRecord ? await readSavedLosses(database, nowMs) : undefined;
   if (times) await moveCounts(limiter, move, options);
   if (record === undefined) return;
@@ -64,10 +64,14 @@ export async function moveIntoRedis(
   });
 }
 
+/** A row that cannot be read counts as missing. */
+function readRow<Value>(database: Database, name: string): Promise<Value | undefined> {
+  return database.readMeta<Value>(name).catch(() => undefined);
+}
+
 /** Marks a database of a version before 0.4, unless a service has started on it since its last save of counts. */
 async function markIfCurrent(database: Database, times: SaveTimes): Promise<Move | undefined> {
-  const { name, startedAt } =
-    (await database.readMeta<Owner>("owner").catch(() => undefined)) ?? {};
+  const { name, startedAt } = (await readRow<Owner>(database, "owner")) ?? {};
   if (startedAt === undefined || Date.parse(startedAt) > times.savedMs) return undefined;
 
   // A backup of its last run has no mark, but gets the same id.
