@@ -115,12 +115,13 @@ test(
       ["Edit settings", "ends"],
     ] as const) {
       await step(keyPage("ada"), async (page) => {
-        const raise = { key: "ada", limits: bucket(60), for: fate === "ends" ? "10s" : "1h" };
+        // The raise must last until the form is open, which takes many seconds on a busy machine.
+        const raise = { key: "ada", limits: bucket(60), for: fate === "ends" ? "30s" : "1h" };
         const { id } = await admin().override(raise);
         await page.reload();
         await see(page, /^burst of 60/);
         await press(page, button);
-        if (button !== "Remove") await limitLine(page).getByLabel("Ends after").fill("never");
+        if (button !== "Remove") await limitLine(page).getByLabel("Ends after").fill("2 hours");
         if (fate === "is removed") {
           await see(dialog(page), /^burst of 20/);
           await admin().call("DELETE", "/policies/api/overrides", { key: "ada", change: id });
