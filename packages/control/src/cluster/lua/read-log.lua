@@ -28,7 +28,9 @@ local size, failure = SortedSet.repair(changesKey)
 if failure then
   return failure
 end
-local head = LogHead.read(headKey, size)
+-- Every node polls this script, and some providers bill the commands inside it. So one command reads both keys.
+local storedHead, watched = unpack(redis.call('MGET', headKey, watchedKey))
+local head = LogHead.parse(storedHead, size)
 
 local entries, continueAfter = {}, ''
 if head.digest ~= knownDigest then
@@ -42,4 +44,4 @@ local runId, uptimeSeconds = string.match(info, 'run_id:(%x+).-uptime_in_seconds
 
 local digest = string.format('%.0f', head.digest)
 local state = { digest, head.secret, head.compactedAt, head.lastAt, head.createdMs, runId or '', uptimeSeconds or '' }
-return { state, redis.call('TIME'), head.position, entries, continueAfter, redis.call('EXISTS', watchedKey) }
+return { state, redis.call('TIME'), head.position, entries, continueAfter, watched and 1 or 0 }

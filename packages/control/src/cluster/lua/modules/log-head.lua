@@ -5,11 +5,9 @@ local LogHead = {}
 
 local PATTERN = '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)|([%d:.TZ-]*)|?(%d*)$'
 
--- Returns the head of a log whose set has `size` changes.
-function LogHead.read(key, size)
-  -- Unlike GET, MGET does not fail on a value of another type.
-  local stored = redis.call('MGET', key)[1] or ''
-  local digest, position, storedSize, secret, compactedAt, lastAt, createdMs = string.match(stored, PATTERN)
+-- Returns the head of a log whose set has `size` changes. `stored` is false if the key is missing.
+function LogHead.parse(stored, size)
+  local digest, position, storedSize, secret, compactedAt, lastAt, createdMs = string.match(stored or '', PATTERN)
 
   -- If either key was evicted or damaged, the log is lost. Its size then serves as its digest: that is right for an
   -- empty set, and otherwise does not fit the remaining changes, so that a reader notices the damage.
@@ -28,6 +26,13 @@ function LogHead.read(key, size)
     lastAt = lastAt,
     createdMs = createdMs,
   }
+end
+
+function LogHead.read(key, size)
+  -- Unlike GET, MGET does not fail on a value of another type.
+  local stored = redis.call('MGET', key)[1]
+  local head = LogHead.parse(stored, size)
+  return head
 end
 
 function LogHead.write(key, head, size)
