@@ -411,10 +411,11 @@ describe("several nodes", { skip: withoutRedis }, () => {
     const start = () => serve(context, { ...PROXIES, store }, policy);
     const [node] = await Promise.all([start(), start(), start()]);
 
+    // A start waits only two seconds for the move, which a busy machine can exceed.
+    await eventually(async () => assert.deepEqual(await client.keys(`*${RANDOM_PART}*`), []));
     for (const key of keys)
       assert.deepEqual([await node.visit(key), await node.visit(key)], [0, 429]);
     assert.equal(await node.visit(), 429);
-    assert.deepEqual(await client.keys(`*${RANDOM_PART}*`), []);
     for (const name of await client.keys("*secret:*"))
       assert.ok((await client.pttl(name)) > 0, name);
   });
